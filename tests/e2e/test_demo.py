@@ -164,7 +164,7 @@ def assert_the_story(shown: str) -> None:
     assert "now shows the application's setup page" in words, shown
     assert "Watches are shortened" in words, shown
     assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
-    assert "3 of 3 requests GET /export at demo-contacts have failed" in words, shown
+    assert "3 of 3 requests GET /export at demo-contacts failed" in words, shown
     assert "cause is demo-contacts" not in words, shown  # a failed request is no direct evidence
     assert "nanny-ops patch downgrade 103 --search" in words, shown
     assert "demo-contacts uses" not in words, shown

@@ -252,7 +252,7 @@ printf '[Service]\nExecStart=/usr/local/bin/plain\n' >/etc/systemd/system/plain.
         guest.sh(f"touch /etc/deaf; {restart}")
         guest.findings(course)
         assert guest.findings(course) == {
-            "TCP port 7000 of plain.service is open, but nobody accepts its connections": "lost"
+            "TCP port 7000 of plain.service is open, but no process accepts connections": "lost"
         }
 
 

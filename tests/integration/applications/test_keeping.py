@@ -98,7 +98,9 @@ def test_what_cannot_be_kept_is_found_beforehand(guest: DockerGuest, node: Node)
     assert {whys(result)[name] for name in names} <= {"not_kept", "files_differ"}
     said = reasons(result)
     assert said["run"].startswith("by-hand shares the network of run-run-1")
-    assert "its project follower is left. Compose would recreate follower-client-1 (the variable A)" in said["edited"]
+    assert (
+        "its project follower is skipped. Compose would recreate follower-client-1 (the variable A)" in said["edited"]
+    )
     assert "the mount /data" in said["volume"]
     assert "another file /run/secrets/key" in said["secret"]
     assert "replica-replica-2, which is stopped" in said["replica"]
@@ -250,7 +252,7 @@ def test_damage_of_the_recreation_is_rolled_back_and_no_image_is_suspected(guest
     assert (result.outcome, whys(result), report(result).suspects) == ("rolled_back", {"app": "damaged"}, []), (
         result.reason
     )
-    assert "shop-app-1 differs in the variable KEY. No image is to blame." in result.reason
+    assert "shop-app-1 differs in the variable KEY. No image caused the failure." in result.reason
     assert node.containers() == before
 
 

@@ -58,4 +58,4 @@ def test_plan_halt_and_resume(server: Server, operator: httpx.Client, cluster: S
     cluster.unusual[100] = {"ha": True, "downtime_seconds": 45, "ha_rules": HaRules(failback=True)}
     shown = run("blade1")
     assert "unplanned downtime" in shown
-    assert "blade1: The HA failback of these guests is off meanwhile: 100." in shown
+    assert "blade1: HA failback is disabled for these guests during the maintenance: 100." in shown

@@ -79,7 +79,7 @@ def guest(enrol: Callable[..., Agent], operator: httpx.Client) -> Guest:
         ("held", "held by the package manager"),
         ("kept_back", "kept back by its dependencies"),
         ("phased", "phased update"),
-        ("excluded", "excluded in the order"),
+        ("excluded", "excluded in the task"),
         ("conffile", "changed configuration file"),
     ],
 )

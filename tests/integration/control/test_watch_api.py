@@ -281,7 +281,7 @@ def test_cancelled_order_streams_until_the_agent_reports_its_result(
         assert stream.is_silent()
         said = {
             "outcome": "cancelled",
-            "reason": "The order was cancelled. Snapshot nanny-1 is kept.",
+            "reason": "The task was cancelled. Snapshot nanny-1 is kept.",
             "success": False,
         }
         deliver(agent, placed, **said).raise_for_status()

@@ -132,7 +132,7 @@ def test_a_container_runs_the_kernel_of_its_node(site: CveSite) -> None:
     assert (site.states("g100"), site.shown(B)["g100"].state) == ({}, "unknown")
     site.check("pve1", image("6.1.0-18-amd64", "6.1.76-1"), kernel="6.1.0-18-amd64")
     assert [site.shown(name)["g100"].state for name in (A, B)] == ["not_affected", "fix_available"]
-    assert site.shown(B)["g100"].note.startswith("It runs the kernel of its node pve1.")
+    assert site.shown(B)["g100"].note.startswith("The container runs the kernel of its node pve1.")
     site.check(
         "pve1",
         package("proxmox-kernel-6.8.12-4-pve-signed", "6.8.12-4", "proxmox-kernel-signed-6.8", "Proxmox"),

@@ -53,7 +53,7 @@ def order(database: Database, now: datetime, mode: Any = "apply", vmid: str = ""
     ("policy", "reason"),
     [
         ({"modes": ["dry-run"]}, r"pve1 does not allow the mode apply \(/p.toml\)"),
-        ({"operations": ["investigation"]}, "orders of the kind patch"),
+        ({"operations": ["investigation"]}, "tasks of the kind patch"),
         ({"targets": ["101"]}, "the target host"),
         ({"scripts": ["0" * 64]}, "with SHA-256 "),
     ],

@@ -246,7 +246,7 @@ async def test_the_policy_of_the_node_holds_for_each_step(site: Site) -> None:
     key = await begin(site)
     policy = {"file": "/etc/nanny-agent/policy.toml", "operations": ["patch"]}
     site.write(lambda tx: policy_store.put(tx, {"agent_id": AGENT.id, "team_id": TEAM, "body": policy, "at": site.now}))
-    with pytest.raises(Conflict, match="orders of the kind investigation"):
+    with pytest.raises(Conflict, match="tasks of the kind investigation"):
         await step(site, key, "uptime")
-    with pytest.raises(Conflict, match="orders of the kind investigation"):
+    with pytest.raises(Conflict, match="tasks of the kind investigation"):
         await call(site, "investigate", **QUESTION)

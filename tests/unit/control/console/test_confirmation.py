@@ -49,6 +49,6 @@ def test_questions_have_the_names(fleet: TestClient, plain_log: None) -> None:
 
 def test_a_batch_names_its_guests(console: TestClient, fleet: TestClient) -> None:
     batch = submit(console, "/console/guests", "/console/batches", guest="guest-100")
-    assert questions(console, batch.text) == ["The open orders for 1 target (web1) are cancelled."]
+    assert questions(console, batch.text) == ["The open tasks for 1 target (web1) are cancelled."]
     Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "zlib")
     assert "1 package on web1" in questions(console, console.get(batch.url).text)[0]

@@ -116,7 +116,9 @@ def test_the_usual_policy_gets_an_offer_for_a_guest_but_not_for_its_host(
 
 def test_a_plan_warns_of_each_fix_and_checks_its_probes_before_any_change(guest: Guest) -> None:
     guest.change(updates=[replace(one, packages=[replace(one.packages[0], security=one is TLS)]) for one in (APP, TLS)])
-    assert guest.prepare("app", "tls", probes=[PORT]).spec.warnings == ["The downgrade of tls removes a security fix."]
+    assert guest.prepare("app", "tls", probes=[PORT]).spec.warnings == [
+        "The downgrade of tls removes a security update."
+    ]
     assert guest.orders.by_id["draft"].request_as(PatchSpec).probes == [PORT]
 
 

@@ -126,7 +126,7 @@ def test_the_command_names_the_fix_first_and_changes_nothing_unasked(node: Node,
     node.monday("openssl")
     assert "nanny-ops patch downgrade 100 nginx" in command("web1").stdout
     declined = command("web1 libssl3", "n\n")
-    assert declined.output.startswith("The downgrade of openssl removes a security fix.\nlibssl3: 2 -> 1")
+    assert declined.output.startswith("The downgrade of openssl removes a security update.\nlibssl3: 2 -> 1")
     assert (declined.exit_code, command("web1 libssl3 --dry-run").exit_code) == (1, 0)
     assert isinstance(command("web1 --yes").exception, SettingsError)
     assert not node.records

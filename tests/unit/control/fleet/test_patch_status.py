@@ -78,7 +78,7 @@ def test_unchecked_target_is_unknown_rather_than_up_to_date(results: Results) ->
     rows = results.rows()
     assert set(rows) == {"pve1", "pve2", "web1", "web2", "db1", "far", "vm1", "dark", "alp"}
     assert {row.state for row in rows.values()} == {"unknown"}
-    assert rows["web1"].why == "Nobody has looked yet."
+    assert rows["web1"].why == "No update check has run yet."
     assert (rows["web1"].pending, rows["web1"].security, rows["web1"].restart_required) == (None, None, None)
 
 

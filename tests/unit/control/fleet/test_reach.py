@@ -29,7 +29,7 @@ def test_an_agent_of_a_lab_does_not_lead_to_the_machine_that_it_runs_on(agent: s
 
 def test_a_summary_is_short() -> None:
     assert summary({}) == ""
-    assert summary({"a": "Its address is X."}) == "a was left out: its address is reserved for documentation."
+    assert summary({"a": "Its address is X."}) == "a was skipped: its address is reserved for documentation."
     said = summary({f"g{number}": "Why." for number in range(7)})
     assert said.startswith("7 hosts were left out")
     assert said.endswith("(g0, g1, g2, g3, g4 and 2 more).")

@@ -104,7 +104,7 @@ def test_an_order_that_waits_until_its_deadline_names_the_cause(site: Site) -> N
     site.run(30)
     ended = site.stored(order.id)
     assert ended.outcome == "expired"
-    assert ended.reason == "It was still waiting at its deadline. A node of its cluster is in maintenance."
+    assert ended.reason == "The task was still waiting at its deadline. A node of its cluster is in maintenance."
 
 
 @pytest.mark.parametrize("state", ["halted", "paused"])

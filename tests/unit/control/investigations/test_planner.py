@@ -52,7 +52,7 @@ async def test_a_model_cannot_hide_what_the_rules_found(site: Site) -> None:
 
 
 async def test_a_target_on_which_nothing_ran_is_not_ok(site: Site) -> None:
-    site.machine = lambda _: {"status": "failed", "error": "The guest has stopped."}
+    site.machine = lambda _: {"status": "failed", "error": "The guest stopped."}
     assert (await site.run()).outcome == "partial"
 
 

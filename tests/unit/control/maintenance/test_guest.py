@@ -195,7 +195,7 @@ def test_a_guest_that_starts_nowhere_keeps_the_node_from_being_patched(site: Sit
     site.patch("pve1", **ALL)
     assert [guest.running for guest in site.after().nodes[0].guests] == [False]
     site.do("resume")
-    assert "Guest 107 does not run on pve1" in site.after().reason
+    assert "Guest 107 is not running on pve1" in site.after().reason
     assert site.changes() == ["evacuate"]
     site.pve.state.guests[107].behaviour.fails_on = set()
     site.pve.time += 3600
@@ -208,12 +208,12 @@ def test_each_later_gate_requires_that_moved_guests_run(site: Site, step: str, c
     site.pve.add(101)
     site.before_job = lambda _node, now: site.pve.stop(101) if now == step else None
     site.patch("pve1", **ALL)
-    assert "Guest 101 does not run on" in site.after().reason
+    assert "Guest 101 is not running on" in site.after().reason
     assert len(site.changes()) == changes
     site.do("abort")
     ended = rest(site, set())
     assert ended.state == "aborted"
-    assert ended.reason.endswith("Guest 101 does not run on pve1.")
+    assert ended.reason.endswith("Guest 101 is not running on pve1.")
 
 
 def test_a_stopped_guest_with_onboot_is_named_and_stays_stopped(site: Site) -> None:
@@ -309,5 +309,5 @@ def test_the_plan_names_what_is_left_over_and_what_it_switches_off_elsewhere(sit
     site.pve.state.crs = {"ha-rebalance-on-start": "1"}
     site.patch("pve1", policy={"mode": "dry-run"})
     rebalancing, left = site.after().nodes[0].notes
-    assert rebalancing == "The rebalancing of HA is off meanwhile."
+    assert rebalancing == "HA rebalancing is disabled during the maintenance."
     assert left.endswith("what is left of: the HA maintenance mode, onboot off for guest 105.")

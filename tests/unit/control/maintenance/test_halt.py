@@ -209,7 +209,7 @@ def test_a_pool_that_can_spare_no_copy_blocks_only_a_plan_with_a_reboot(site: Si
     site.patch("pve1", reboot=reboot)
     ended = site.after()
     assert ended.outcome == outcome
-    assert ("vms (size 2, min_size 2). Waiting cannot end this." in ended.reason) == (outcome == "blocked")
+    assert ("vms (size 2, min_size 2). Waiting will not resolve this." in ended.reason) == (outcome == "blocked")
 
 
 def test_the_status_has_degraded_data_and_left_settings_but_no_harmless_warning(site: Site) -> None:

@@ -69,7 +69,7 @@ def test_an_update_that_does_not_run_is_named_until_it_does(nodes: Nodes, found:
 
     has_only(nodes, {})
     nodes.patch("pve1")
-    assert nodes.after().nodes[0].reason == "It is up to date."
+    assert nodes.after().nodes[0].reason == "The node is up to date."
     assert is_up_to_date(nodes)
 
 

@@ -20,5 +20,5 @@ def test_a_node_that_does_not_fit_is_first_in_the_next_window(nodes: Nodes) -> N
 def test_a_patch_that_overruns_finishes_and_no_reboot_follows(nodes: Nodes) -> None:
     nodes.machines["pve1"].seconds = 1500
     nodes.patch("pve1", until=stamp(nodes.now + timedelta(minutes=25)))
-    assert "The reboot was left out" in nodes.after().reason
+    assert "The reboot was skipped" in nodes.after().reason
     assert (nodes.changes(), nodes.cluster.guests) == (["evacuate", "apply", "restore"], HOMES)

@@ -122,7 +122,7 @@ def test_snapshot_of_a_good_patch_is_removed_and_reported(week: Week) -> None:
     ended = week.after()
     assert ended.outcome == "ok"
     assert week.begun("prune") == ["web1"]
-    sentence = f"Removed the snapshot {SNAPSHOT} of web1 (100), so that the guest could move."
+    sentence = f"Removed the snapshot {SNAPSHOT} of web1 (100), so that the guest could be migrated."
     assert ended.nodes[0].notes == [sentence]
     told = week.database.read_now(
         lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, week.key, week.now), Settings(), week.now)
@@ -280,7 +280,7 @@ def test_both_schedules_name_the_clash_until_the_careful_default_ends_it(week: W
     assert "nanny-ops schedule change nodes --remove-snapshots" in week.said_by(name)
     week.call(schedule_service.change, "nodes", schedule_request(**careful.completed(asdict(week.show("nodes")))))
     said = week.said_by(name)
-    assert "The schedule nodes removes the snapshots that the schedule guests makes of web1" in said
+    assert "The schedule nodes removes the snapshots that the schedule guests takes of web1" in said
     assert "--remove-snapshots" not in said
 
 

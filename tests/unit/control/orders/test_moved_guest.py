@@ -227,7 +227,7 @@ def test_another_guest_with_the_vmid_gets_no_order(cluster):
     assert cluster.begin(key, sees="pve2").wait
     cluster.guests[100].extra = {"name": "blog", "net0": "name=eth0,hwaddr=BC:24:11:00:00:02"}
     cluster.migrate()
-    assert cluster.begin(key, sees="pve2").ended.reason == "The guest is gone; the order was not started."
+    assert cluster.begin(key, sees="pve2").ended.reason == "The guest is gone; the task was not started."
 
 
 def test_the_next_step_of_a_downgrade_is_drafted_for_the_new_node(cluster):

@@ -59,7 +59,7 @@ def test_a_new_fix_is_announced_but_not_more_than_twice_a_day(site: Site, night:
         ({"exclude": {"names": ["web2"]}}, ["Next run on web1: TIME (web)", "No run is scheduled on web2."]),
         ({"select": {"names": ["db1"]}}, ["No run is scheduled."]),
         ({"policy": {"mode": "dry-run"}}, ["No run is scheduled."]),
-        ({"policy": {"mode": "apply", "only": ["bash"]}}, ["Next run: TIME (web, which leaves some packages out)"]),
+        ({"policy": {"mode": "apply", "only": ["bash"]}}, ["Next run: TIME (web, which skips some packages)"]),
     ],
 )
 def test_a_run_is_promised_only_to_its_targets(

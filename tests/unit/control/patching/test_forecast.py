@@ -304,7 +304,9 @@ def test_the_snapshots_of_the_other_guests_count_on_a_thick_pool(node: Scheduled
     for name in ("web1", "web2"):
         make_vm(node, name, "pool:vm-disk-0,size=600G")
     node.add(policy=PREFER)
-    assert warnings(node) == ["web2: The snapshots of the other guests may leave no room for its own on pool of pve1."]
+    assert warnings(node) == [
+        "web2: The snapshots of the other guests may leave no space for this guest's snapshot on pool of pve1."
+    ]
 
 
 @pytest.mark.parametrize(("size", "chain", "warns"), [(500, 0, True), (20, 0, False), (500, 1, False)])

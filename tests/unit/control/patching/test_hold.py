@@ -115,7 +115,7 @@ def test_order_is_refused_if_its_agent_cannot_receive_a_new_hold(site: Database,
     assert not begins(site, now, orders[1], amends=False).proceed
     refused = row(site, orders[1])
     assert (refused.status, refused.outcome) == ("failed", "refused")
-    assert "'nginx' is held back since the order was placed: because of nginx" in refused.reason
+    assert "'nginx' was put on hold after the task was requested: because of nginx" in refused.reason
     assert begins(site, now, orders[2], amends=False).proceed, "a dry run changes nothing"
 
 
@@ -171,9 +171,12 @@ def test_held_package_stays_pending_after_a_dry_run_that_omits_it(site: Database
 def test_pending_order_shows_why_it_is_waiting(site: Database, now: datetime) -> None:
     first, second = placed(site, now), placed(site, now)
     shown = site.read_now(lambda tx: patch_kind.KIND.to_responses(tx, [first], now))[0]
-    assert shown.waiting_for == "Its agent has not fetched it yet."
+    assert shown.waiting_for == "The agent has not fetched the task yet."
     site.write_now(lambda tx: leases.acknowledge(tx, AGENT, second.id, Ack(), now))
-    assert patch_kind.to_response(row(site, second)).waiting_for == "Its agent has it and has not asked to begin yet."
+    assert (
+        patch_kind.to_response(row(site, second)).waiting_for
+        == "The agent received the task, but has not asked to start it yet."
+    )
     begins(site, now, first)
     ack = Ack(state="running", claim="d")
     site.write_now(lambda tx: leases.acknowledge(tx, AGENT, second.id, ack, now))

@@ -109,7 +109,7 @@ def test_hold_remove_for_one_guest_also_ends_the_pins_of_its_search(failed: Pack
 
 def test_guest_exclude_removes_the_pins_of_the_search_and_names_the_held_ones(failed: PackagedFleet) -> None:
     text = said("guest exclude shop")
-    assert "without a hold: libssl=2. The apt pins that have ended are being removed from shop." in text
+    assert "without a hold: libssl=2. The obsolete apt pins are being removed from shop." in text
     assert "Held versions stay pinned: cart=2." in text
     failed.run(600)
     assert failed.guests["shop"].pins == ["cart=2"]

@@ -65,7 +65,7 @@ def test_the_overview_and_the_readiness_show_the_wait_until_it_is_decided(
 ) -> None:
     title, until = "Release upgrade of web1 waits for a repair", f"{now + timedelta(hours=4):%Y-%m-%d %H:%M} UTC"
     assert title in fleet.get("/api/overview").text
-    assert row(fleet)["summary"] == f"The upgrade has failed, and waits for a repair until {until}."
+    assert row(fleet)["summary"] == f"The upgrade failed, and is waiting for a repair until {until}."
     assert "release-upgrade continue 100" in row(fleet)["obstacle"]
     fleet.post(f"/api/patches/{waiting}/continue")
     assert title not in fleet.get("/api/overview").text
@@ -145,7 +145,7 @@ def test_a_rollout_leaves_the_guest_out_instead_of_waiting_for_it(
         found = Availability(tx, TEAM, [], now)
         return PatchGate(found, "rollout").obstacle(found.find(("c1", "lxc:100")), "patch")
 
-    assert change(fleet, obstacle) == Obstacle(Answer.LEAVE_OUT, "The release upgrade of web1 waits for a repair.")
+    assert change(fleet, obstacle) == Obstacle(Answer.LEAVE_OUT, "The release upgrade of web1 is waiting for a repair.")
 
 
 def test_an_older_snapshot_is_not_taken_for_that_of_the_upgrade(fleet: TestClient, now: datetime) -> None:

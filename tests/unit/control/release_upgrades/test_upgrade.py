@@ -64,7 +64,7 @@ def test_what_cannot_be_upgraded_is_refused_with_the_reason(fleet: TestClient) -
 def test_a_policy_that_allows_patches_does_not_allow_it(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("nanny_ops.control.http.agent_query.TIMEOUT", 0)
     assert fleet.post("/api/agent-policy", json=vars(report(Policy(), "p"))).is_success
-    assert "does not allow orders of the kind release-upgrade (p). To allow that, run" in refusal(fleet)
+    assert "does not allow tasks of the kind release-upgrade (p). To allow that, run" in refusal(fleet)
     assert row(fleet)["obstacle"].endswith("run 'nanny-agent allow release-upgrades' on the node.")
 
 
@@ -72,7 +72,7 @@ def test_a_policy_that_allows_patches_does_not_allow_it(fleet: TestClient, monke
 @pytest.mark.parametrize(
     ("policy", "for_hooks"),
     [
-        (Policy(operations=frozenset({"release-upgrade"})), "orders of the kind patch"),
+        (Policy(operations=frozenset({"release-upgrade"})), "tasks of the kind patch"),
         (Policy(operations=frozenset({"release-upgrade", "patch"}), scripts=frozenset({"0" * 64})), "the script hook"),
     ],
 )

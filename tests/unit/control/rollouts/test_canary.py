@@ -67,7 +67,7 @@ def test_a_canary_without_updates_does_not_deny_those_of_a_locked_guest(site: Si
 
 
 def test_a_guest_that_the_health_check_cannot_read_is_no_canary_until_a_dry_run_can(site: SimulatedFleet) -> None:
-    site.machines["lab"].probed = {"unreadable": "The reading of services and ports took too long."}
+    site.machines["lab"].probed = {"unreadable": "Reading services and ports took too long."}
     check(site, "wiki", "lab")
     assert [target.name for target in first_ring(site)] == ["wiki"]
     site.jobs.clear()

@@ -115,7 +115,7 @@ def test_a_missing_repository_is_a_doubt_in_its_own_words(sim: SimulatedFleet) -
 
 @pytest.mark.parametrize("saves", [True, False])
 def test_a_plan_that_saves_packages_names_those_without_room(sim: SimulatedFleet, saves: bool) -> None:
-    caution = Caution(code=NOT_SAVED, subject="openssl", text="A careful patch would not save openssl.")
+    caution = Caution(code=NOT_SAVED, subject="openssl", text="A patch would not save openssl.")
     sim.machines["db"].probed = {"cautions": [caution]}
     only_db: dict[str, Any] = {"select": {"names": ["db"]}}
     sim.start(policy={"mode": "dry-run"}, **only_db)

@@ -142,7 +142,9 @@ def test_a_retry_forgets_the_earlier_recheck(sim: SimulatedFleet) -> None:
 
 
 def test_a_recheck_of_unknown_health_is_not_called_good(sim: SimulatedFleet) -> None:
-    sim.machines["db"].probed = {"watch": Watch(result="unknown", reason="Its services cannot be read.")}
+    sim.machines["db"].probed = {
+        "watch": Watch(result="unknown", reason="The state of the services could not be read.")
+    }
     key = sim.start(**TERMS)
     sim.run()
     assert codes(sim, key, "db") == ["health_unknown"]

@@ -111,7 +111,7 @@ def test_it_is_not_rebooted_under_running_disks(sim: SimulatedFleet, status: str
     sim.run()
     assert sorted(sim.begun("reboot")) == (["db", "mail"] if is_rebooted else ["mail"])
     for text in (" ".join(plan_words.brief(planned)), " ".join(planned.warnings()), sim.targets(key)["db"].reason):
-        assert ("It serves the disks of running guests: wiki." in text) != is_rebooted
+        assert ("The guest serves the disks of running guests: wiki." in text) != is_rebooted
 
 
 def test_its_reboot_is_left_if_a_backup_has_begun_during_the_patch(sim: SimulatedFleet) -> None:

@@ -113,7 +113,9 @@ def test_plan_and_patch_follow_the_rule_for_untested_updates(site: Site) -> None
     site.check(test=Guest("22.5", "22.5"), db=Guest("20.1", "20.2"))
     request = simulated_fleet.request(**site.terms(), if_untested="skip")
     plan = site.sim.database.read_now(lambda tx: rollout_kind.preview(tx, PERSON, request, site.sim.now))
-    assert plan.rings[1].targets[0].warning.endswith("no canary gets the same version of node. Such updates are left.")
+    assert (
+        plan.rings[1].targets[0].warning.endswith("no canary gets the same version of node. Such updates are skipped.")
+    )
     assert site.night(if_untested="skip") == "Left (no canary got that version): node."
 
 

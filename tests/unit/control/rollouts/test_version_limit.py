@@ -172,7 +172,7 @@ def test_the_next_target_with_updates_replaces_an_idle_canary(site: Site) -> Non
     key = site.sim.start(**TESTED)
     site.sim.run()
     assert (site.sim.get(key).state, site.sim.begun()) == ("halted", ["test", "web2"])
-    assert site.sim.targets(key)["test"].reason == "It had nothing to install, so web2 takes its place."
+    assert site.sim.targets(key)["test"].reason == "The canary had nothing to install, so web2 became the canary."
 
     (proposal,) = site.sim.database.read_now(lambda tx: hold_proposal.find(tx, [TEAM], site.sim.now))
     assert proposal.command == "nanny-ops hold add tls --reason '2 was rolled back on web2' --days 7"

@@ -121,7 +121,7 @@ def test_a_dry_run_marks_the_held_updates_and_they_stay_not_installed(target: st
     assert "libweb 1 2 yes yes" in text
     assert "cart 1 2 no no" in text
     assert re.findall(r"no effect on (\w+)", text) == ["libms"]
-    assert "libms (pinned in the package manager), libweb (was on hold at the last check: 2 " in said("updates")
+    assert "libms (pinned in the package manager), libweb (was on hold at the last update check: 2 " in said("updates")
 
 
 def test_a_pin_is_not_called_a_hold_or_a_choice(sim: PackagedFleet) -> None:

@@ -24,7 +24,7 @@ def test_bulk_actions_and_restarts_of_daemons_are_waited_for(node: Node, kind: s
     node.lab.tasks.begin("pve2", kind, "", "root@pam", work)
     found = closed(node)
     over.set()
-    assert found == {"tasks": f"The task {kind} is running on pve2."}
+    assert found == {"tasks": f"The Proxmox VE task {kind} is running on pve2."}
 
 
 def test_unknown_task_holds_only_the_node_whose_reboot_would_cut_it_off(node: Node) -> None:
@@ -37,7 +37,7 @@ def test_unknown_task_holds_only_the_node_whose_reboot_would_cut_it_off(node: No
         node.lab.tasks.begin(name, kind, "", "root@pam", work)
     found = closed(node)
     over.set()
-    assert found == {"tasks": "The task later is running on pve1."}
+    assert found == {"tasks": "The Proxmox VE task later is running on pve1."}
 
 
 def test_the_cluster_must_be_idle(node: Node) -> None:

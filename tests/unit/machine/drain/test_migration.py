@@ -46,7 +46,11 @@ def test_a_locked_guest_does_not_keep_the_others_away(node: Node) -> None:
     node.evacuate(101, 201)
     node.state.update(101, lock="backup")
     result = node.do("restore", timeout_seconds=7200)
-    assert (result.outcome, result.reason, node.running()) == ("partial", "Guest 101: It is still locked.", [104, 201])
+    assert (result.outcome, result.reason, node.running()) == (
+        "partial",
+        "Guest 101: The guest is still locked.",
+        [104, 201],
+    )
 
 
 @pytest.mark.parametrize(("vmids", "parallel"), [((101, 104), 4), ((101, 201), 1)])

@@ -87,7 +87,7 @@ def test_a_cancelled_removal_stops_before_the_next_snapshot(bench: Bench) -> Non
 
     bench.node.before = cancel
     outcome, _, told = bench.run("nanny-1", "nanny-2")
-    assert (outcome, told["nanny-2"]) == ("partial", "left: The order was cancelled.")
+    assert (outcome, told["nanny-2"]) == ("partial", "left: The task was cancelled.")
 
 
 @pytest.mark.parametrize(("name", "maker"), [("nanny-3", ""), ("nanny-1", "patch-7"), ("before-upgrade", "patch-1")])

@@ -275,7 +275,7 @@ def test_guest_that_cannot_start_is_target_stopped_unless_it_comes_up_in_time(tm
     if not comes_up:
         assert stage.later == [tmp_path / "starts"]
         assert "has no quorum" in result.reason
-        assert result.reason.endswith("It is started again as soon as that is possible.")
+        assert result.reason.endswith("The guest will be started again as soon as possible.")
 
 
 def test_reboot_killed_after_shutdown_leaves_a_pending_start(tmp_path: Path) -> None:

@@ -92,7 +92,7 @@ def test_a_guest_that_was_stopped_is_stopped_again_whatever_happens(
 
 
 def lost() -> RunResult:
-    return RunResult(Outcome.CANCELLED, "The order was cancelled; the script and its children were ended.", ended(None))
+    return RunResult(Outcome.CANCELLED, "The task was cancelled; the script and its children were ended.", ended(None))
 
 
 @pytest.mark.rows("F15")
@@ -208,9 +208,9 @@ def test_a_dry_run_probes_where_its_plan_asks_for_it(tmp_path: Path) -> None:
     assert [(probe.name, probe.healthy) for probe in report.probes] == [("unit app.service", True)]
 
 
-NOT_BEGUN, UNTOUCHED = "The order was cancelled. The script was not started.", "Nothing was changed."
+NOT_BEGUN, UNTOUCHED = "The task was cancelled. The script was not started.", "Nothing was changed."
 AGAIN = "The guest is stopped again, as before."
-CANCELLED, DONE = Outcome.CANCELLED, "The order was cancelled. The script: 1 package."
+CANCELLED, DONE = Outcome.CANCELLED, "The task was cancelled. The script: 1 package."
 #: The step that goes on when the order is cancelled; what it comes to, what is said, and whether the snapshot is kept.
 CANCELS = {
     "preflight": (CANCELLED, [NOT_BEGUN, UNTOUCHED], False),

@@ -203,7 +203,7 @@ def test_a_container_whose_clone_is_not_certain_is_refused_before_the_download(
     [
         ({"vmid": None}, "A host has no clone"),
         ({"script": b"#!/bin/sh\n"}, "cannot install without a network"),
-        ({"argv": ["--repair"]}, "Order the repair first"),
+        ({"argv": ["--repair"]}, "Run the repair first"),
     ],
 )
 def test_an_order_that_cannot_be_rehearsed_is_refused(tmp_path: Path, order: dict[str, Any], reason: str) -> None:

@@ -7,7 +7,7 @@ from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 ROW = UpkeepRow(
     target="lxc:100", name="web1", node="pve1", vmid=100, guest_id="guest-100", agent_id=None, cluster_name="lab",
-    state="unknown", why="Nobody has looked yet.", pending=None, security=None, left=None, restart_required=None,
+    state="unknown", why="No update check has run yet.", pending=None, security=None, left=None, restart_required=None,
 )  # fmt: skip
 
 

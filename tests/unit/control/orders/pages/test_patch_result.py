@@ -116,7 +116,7 @@ def test_an_update_that_is_kept_back_names_the_package_in_its_way_and_why_that_s
         "It needs marked, which is held with apt-mark.",
         "It needs capped, which is pinned in the package manager.",
         "It needs absent, which no repository offers",
-        "It would remove app, which takes --dist-upgrade.",
+        "It would remove app, which requires --dist-upgrade.",
     ):
         assert reason in page
 
@@ -131,7 +131,7 @@ def test_the_overview_gives_the_reason_of_a_held_fix_beside_one_that_was_left(
     (detail,) = [
         item["detail"] for item in fleet.get("/api/overview").json()["attention"] if "Security" in item["title"]
     ]
-    assert "shop: Security fixes not installed: tls (was on hold at the last check: Frozen), zlib" in detail
+    assert "shop: Security fixes not installed: tls (was on hold at the last update check: Frozen), zlib" in detail
     assert "to install" not in detail
 
 

@@ -24,7 +24,7 @@ def test_only_what_was_reviewed_is_ordered(console: TestClient, fleet: TestClien
     Reporter(fleet).finish(dry["id"], "curl", "zlib")
     assert "changed the exclusions" in apply(skip="curl")
     assert "changed the exclusions" in apply(security_only="true")
-    assert "Another result has arrived" in apply(seen=0)
+    assert "Another result arrived" in apply(seen=0)
     assert "Patch of 1 guest" in apply()
     assert "Patch of 1 guest" in apply()
     (patch,) = [row for row in fleet.get("/api/patches").json()["items"] if row["mode"] == "apply"]

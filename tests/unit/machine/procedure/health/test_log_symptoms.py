@@ -70,7 +70,7 @@ def test_the_first_run_after_a_later_patch_is_enough() -> None:
     (found,) = symptoms.symptoms(Reading(since=events("job", "++!"), time=100), later_patches=[2])
     assert (found.state, found.since) == ("fails", 3)
     assert found.text == "The job app has failed in the only run since the patch."
-    assert found.before_text == "Before the patch, both logged runs had succeeded."
+    assert found.before_text == "Before the patch, both logged runs succeeded."
 
 
 def test_a_crash_ends_after_two_quiet_days() -> None:

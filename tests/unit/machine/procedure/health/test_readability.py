@@ -35,7 +35,7 @@ def fail(play: Play, script: str, done: ProcessResult, times: int = 1000) -> Non
     [
         ("list_profile", ended(134), CRASH),
         ("list_profile", ended(0, b"service a running - -\n"), "The reading of services and ports is incomplete"),
-        ("NRestarts", ended(None, timed_out=True), "The reading of the state of each service took too long."),
+        ("NRestarts", ended(None, timed_out=True), "Reading the state of each service took too long."),
     ],
 )
 def test_a_guest_that_cannot_be_read_before_ends_unknown_and_keeps_its_snapshot(
@@ -47,7 +47,10 @@ def test_a_guest_that_cannot_be_read_before_ends_unknown_and_keeps_its_snapshot(
     result = workflow.run()
     report = workflow.report(result)
     assert result.outcome is Outcome.OK
-    assert f"Whether it is healthy is unknown. Its services could not be read before the patch. {why}" in result.reason
+    assert (
+        f"The target's health is unknown. The state of the services could not be read before the patch. {why}"
+        in result.reason
+    )
     assert judge(Facts(patch=OrderFacts(package_count=1, report=report))).level == "unknown"
     assert report.unreadable.startswith(why)
     assert report.protection.kept
@@ -106,12 +109,12 @@ def test_a_dry_run_finds_a_check_of_the_admin_that_can_never_run(tmp_path: Path)
     workflow = play.workflow()
     workflow.context.job = replace(workflow.context.job, tries_health_check=True)
     report = workflow.report(workflow.run_plain(seal="", began=""))
-    assert report.unreadable == "Its check shop cannot run: it is not executable."
+    assert report.unreadable == "The custom check shop could not run: it is not executable."
 
 
 @pytest.mark.parametrize(
     ("code", "reason", "said"),
-    [(2, "check_failing", ""), (127, "health_unknown", "Its check shop cannot run: no curl.")],
+    [(2, "check_failing", ""), (127, "health_unknown", "The custom check shop could not run: no curl.")],
 )
 def test_a_check_that_never_passes_does_not_end_as_a_success(tmp_path: Path, code: int, reason: str, said: str) -> None:
     play = Play(tmp_path, CAREFUL)

@@ -107,7 +107,7 @@ def test_services_that_cannot_be_read_are_not_taken_for_working(recorded: Record
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(target_query, "run_queries", lambda *_: [QueryResult(code=None, output="No answer.")])
         said = stoppage.examine(context, stdout_of("bind9", tmp_path))
-    assert said == "The installation stopped at bind9. Which of its services fail is unknown. No answer."
+    assert said == "The installation stopped at bind9. It is unknown which services failed. No answer."
     assert [suspect.name for suspect in context.journal.facts.suspects] == ["bind9"]
 
 

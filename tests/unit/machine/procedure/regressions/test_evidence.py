@@ -213,7 +213,7 @@ def test_symptoms_that_wait_for_the_next_check_are_counted(guest: Guest, monkeyp
     monkeypatch.setattr(ledger, "MAX_SEARCHES", 1)
     guest.run_job(works=False)
     guest.state = "failed"
-    assert guest.check().unread == ["The next check will look into 1 further symptom."]
+    assert guest.check().unread == ["The next regression check will examine 1 further symptom."]
     assert set(guest.firm()) == {APP, JOB}
 
 
