@@ -9,6 +9,7 @@ from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.patch import Identifier, PackageNames
 from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import first_of
 
 #: ``unknown``: no check has shown either, as when no client has come since, or no check can see the fault.
@@ -141,6 +142,7 @@ class DowngradeRun:
     reason: str
     #: Whether one of its patches has changed the target, or may have.
     changed: bool
+    #: A later check replaces ``unknown`` when it shows the result; ``outcome`` stays.
     symptom: SymptomState
     #: The updates that it has left downgraded, and the sources that a search has cleared.
     downgraded: list[RecentUpdate]
@@ -156,3 +158,5 @@ class DowngradeRun:
     faulty: list[str] = field(default_factory=list)
     #: For a search with ``ask``: the test that it waits for; null while it changes the target.
     question: SearchQuestion | None = None
+    #: The result as labelled fields; null until the end, and for a downgrade that ended before 0.9.0.
+    record: ResultRecord | None = None

@@ -47,7 +47,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 }
 ANSWER_RESPONSES: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
-    404: {"description": "No such order"},
+    404: {"description": "No such task"},
     409: {"description": "The search is not waiting for the result of this test"},
 }
 
@@ -67,7 +67,7 @@ async def plan_downgrade(body: Sent, person: AsPerson, control: Control) -> Down
 async def create_downgrade(
     body: Sent, person: AsPerson, control: Control, response: Response, idempotency_key: Key = ""
 ) -> DowngradeRun:
-    """Take recent updates back and keep the data, or search for the harmful one; needs the role operator."""
+    """Downgrade recent updates and keep the data, or search for the faulty update; needs the role operator."""
     order, new = await agent_query.place(
         control, lambda tx: downgrade_kind.place(tx, person, body, idempotency_key, control.settings, control.clock())
     )
@@ -90,4 +90,4 @@ async def answer_search(order_id: str, body: Answer, person: AsPerson, control: 
     return await control.database.write(write)
 
 
-add_routes(router, "downgrade", get=Route("Show a downgrade with its result.", {404: {"description": "No such order"}}))
+add_routes(router, "downgrade", get=Route("Show a downgrade with its result.", {404: {"description": "No such task"}}))

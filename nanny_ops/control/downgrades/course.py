@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from nanny_ops.control.downgrades import ending, parent_order, symptoms
+from nanny_ops.control.downgrades import ending, facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import Step
@@ -14,7 +14,8 @@ from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.patch_report import StaleService, restored
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.verdict import DOWN
 
 
@@ -22,11 +23,11 @@ def advance(run: ParentOrder) -> None:
     """Read the result of the last child order, and then place the next child or end."""
     try:
         if (machine := run.read_machine()) is None:
-            _finish(run, Outcome.TARGET_LOST, parent_order.AGENT_LEFT)
+            _stop(run, Outcome.TARGET_LOST, parent_order.AGENT_LEFT)
         else:
             _Course(run, machine).follow()
     except parent_order.REFUSALS as error:
-        _finish(run, run.outcome_of_refusal(), f"The next step was refused: {error.message}")
+        _stop(run, run.outcome_of_refusal(), f"the next step was refused: {error.message}")
 
 
 class _Course:
@@ -49,14 +50,14 @@ class _Course:
         updates = [one for one in self._machine.updates if one.source in sources]
         if not updates:
             raise Conflict(f"The update of {sources[0]} is no longer installed.")
-        self._place("downgrade", self._drafts.downgrade(updates), f"Downgrading {ending.sources(updates)}.")
+        self._place("downgrade", self._drafts.downgrade(updates), f"Downgrading {facts.sources(updates)}.")
 
     def _after_downgrade(self, patch: StoredOrder) -> None:
         progress, verdict = self._progress, patch_verdict.of(patch)
         report = restored(patch_store.report_of(self._tx, patch.id) or {})
         progress.on_trial = [] if report.rolled_back else report.downgraded
         progress.has_changed |= bool(progress.on_trial) or verdict.changed is not False
-        progress.needs_reboot = bool(report.reboot_required)
+        progress.needs_reboot, progress.restarted = bool(report.reboot_required), report.restarted
         progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
         if progress.on_trial:
             progress.changed_at, progress.symptom = patch_downgrade.ended_at(patch, self._run.now), "unknown"
@@ -67,9 +68,11 @@ class _Course:
 
     def _check(self) -> None:
         if self._progress.symptoms:
-            self._place("check", self._drafts.check(self._progress.symptoms), "Checking for the symptom.")
+            self._place("check", self._drafts.check(self._progress.symptoms), "Testing for the failure.")
+        elif services := self._note_restarts():
+            self._succeed(ending.not_in_effect(self._machine, self._progress, services))
         else:
-            self._succeed(f"{self._note_restarts()} {ending.unseen(self._machine, self._progress)}".strip())
+            self._succeed(ending.untested(self._machine, self._progress))
 
     def _judged(self) -> list[Downgraded]:
         """Return the downgrades that a check judges; for a repeated request, the earlier ones of its packages."""
@@ -77,11 +80,11 @@ class _Course:
         names = [entry.partition("=")[0] for entry in self._run.spec.packages]
         return [one for one in done if one.update in self._progress.on_trial or any(map(one.update.has, names))]
 
-    def _note_restarts(self) -> str:
-        """Record the services that the downgrade waits for, and return the sentences on them; empty without any."""
+    def _note_restarts(self) -> list[StaleService]:
+        """Record and return the services whose restart the downgrade waits for."""
         services = downgrade_effect.waiting(self._machine.status, self._judged())
         self._progress.waits_for = [one.name for one in services]
-        return ending.not_in_effect(self._machine, services) if services else ""
+        return services
 
     def _after_check(self, check: StoredOrder) -> None:
         progress, machine = self._progress, self._machine
@@ -92,18 +95,17 @@ class _Course:
         if ended := [key for key, state in states.items() if state == "ended"]:
             self._confirm(ended)
             progress.guilty, progress.on_trial = progress.downgraded, []
-        check_again = f"'nanny-ops patch {machine.named} --dry-run'"
         if not progress.symptoms:
             progress.symptom = "ended"
-            self._succeed(ending.ended(machine, progress))
-        elif restarts := self._note_restarts():
+            self._succeed(ending.fixed(machine, progress))
+        elif services := self._note_restarts():
             progress.symptom = "unknown"
-            self._end(Outcome.PARTIAL, f"{restarts} Then check with {check_again}.")
+            self._end(Outcome.PARTIAL, ending.not_in_effect(machine, progress, services))
         elif progress.symptom == "stays":
-            self._end(Outcome.UNHEALTHY, ending.stays(machine, progress))
+            self._end(Outcome.UNHEALTHY, ending.not_fixed(machine, progress))
         else:
-            why = ending.not_known(check, symptoms.unread_probe(self._tx, check, progress.symptoms))
-            self._succeed(f"{why} Then run {check_again}. {ending.how_to_undo(machine, progress.on_trial)}".strip())
+            unread = symptoms.unread_probe(self._tx, check, progress.symptoms)
+            self._succeed(ending.unverified(machine, progress, check, unread))
 
     def _confirm(self, ended: Sequence[str]) -> None:
         """Record the cause of the symptoms that have ended.
@@ -120,12 +122,12 @@ class _Course:
 
     def _place(self, step: Step, draft: StoredOrder, activity: str) -> None:
         if self._progress.is_cancelled:
-            self._end(Outcome.CANCELLED, "It was cancelled.")
+            self._end(Outcome.CANCELLED, ending.cancelled(self._progress))
         else:
             self._run.place(step, draft, activity)
 
-    def _succeed(self, text: str) -> None:
-        self._end(Outcome.OK if self._progress.downgraded else Outcome.NOTHING_TO_DO, text)
+    def _succeed(self, result: ResultRecord) -> None:
+        self._end(Outcome.OK if self._progress.downgraded else Outcome.NOTHING_TO_DO, result)
 
     def _fail(self, patch: StoredOrder) -> None:
         outcome = parent_order.outcome_of_failed(patch)
@@ -133,11 +135,11 @@ class _Course:
             outcome = Outcome.UNKNOWN
         elif patch.outcome in GOOD and symptoms.needs_repair(self._machine):
             outcome = Outcome.UNHEALTHY
-        self._end(outcome, ending.failure(patch, "The downgrade"))
+        self._end(outcome, ending.failed(self._tx, self._progress, patch))
 
-    def _end(self, outcome: Outcome, text: str) -> None:
-        _finish(self._run, outcome, f"{text} {ending.until_reboot(self._machine, self._progress)}".strip())
+    def _end(self, outcome: Outcome, result: ResultRecord) -> None:
+        self._run.finish(outcome, ending.complete(self._machine, self._progress, outcome, result))
 
 
-def _finish(run: ParentOrder, outcome: Outcome, text: str) -> None:
-    run.finish(outcome, ending.summary(run.progress, outcome, text))
+def _stop(run: ParentOrder, outcome: Outcome, why: str) -> None:
+    run.finish(outcome, ending.complete(None, run.progress, outcome, ending.stopped(run.progress, why)))

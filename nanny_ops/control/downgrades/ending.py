@@ -1,113 +1,143 @@
-"""The sentences with which a named downgrade ends. A search uses some of them too."""
+"""The result of a named downgrade, as a record."""
 
 from collections.abc import Sequence
 
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import facts
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, downgrade_story
-from nanny_ops.control.support.name_list import join_names
-from nanny_ops.protocol.downgrade import RecentUpdate
-from nanny_ops.protocol.image_name import short
+from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, failure_history
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import StaleService
+from nanny_ops.protocol.regression import Regression
+from nanny_ops.protocol.result_record import ResultRecord
 
-HELD = "A downgraded version is held back until there is a newer one."
-REBOOT = "A reboot is required; until then some programs may run the newer version."
-
-
-def sources(updates: Sequence[RecentUpdate]) -> str:
-    """Return the names of some updates."""
-    return join_names(dict.fromkeys(one.source for one in updates))
-
-
-def older_versions(updates: Sequence[RecentUpdate]) -> str:
-    """Return a sentence on the versions to which some updates were downgraded."""
-    older = join_names(f"{one.source} to {short(own.old_version)}" for one in updates for own in one.packages[:1])
-    return f"Downgraded {older}."
+_BEFORE = "before the downgrade: "
+#: By the signal of a failure: why no check can verify the fix yet, and what the admin can do about that.
+_UNVERIFIED = {
+    "request": ("nobody has requested {} since the downgrade", "repeat the failed request once"),
+    "job": ("the job {} has not run since the downgrade", "start the failed job once"),
+}
+_NOT_SEEN = ("nanny-ops has seen neither a failure nor a success since the downgrade", "repeat the action that failed")
 
 
-def summary(progress: Progress, outcome: Outcome, result: str) -> str:
-    """Return a result with the versions that the target has now."""
-    lines = [result]
-    if progress.downgraded:
-        lines = [older_versions(progress.downgraded), result, HELD]
-    elif not progress.has_changed and outcome is not Outcome.REFUSED:  # a refusal says so itself
-        lines.append("No package was changed.")
-    if progress.needs_reboot and progress.downgraded:
-        lines.append(REBOOT)
-    return " ".join(lines)
-
-
-def unseen(machine: Machine, progress: Progress) -> str:
-    """Return the result for a target on which checks have seen no fault for which an update is suspected."""
+def complete(machine: Machine | None, progress: Progress, outcome: str | None, result: ResultRecord) -> ResultRecord:
+    """Return a result with the packages that the target has now; ``machine`` is None if the target is gone."""
+    had_rollback = outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
     if not progress.downgraded:
-        return "None of these updates is installed."
-    again = downgrade_offer.reinstall_command(machine.named, progress.downgraded, is_excluded=machine.is_excluded)
-    return f"No check can tell whether that has helped, so test it yourself. To undo the downgrade, run '{again}'."
+        return result if progress.has_changed or had_rollback else result.adding(note=facts.UNCHANGED)
+    restarts = facts.of_restarts(machine, progress) if machine else None
+    record = result_record.merged(result, facts.of_downgraded(progress, progress.downgraded), restarts)
+    return record if had_rollback else record.adding(note=facts.DATA_KEPT)
 
 
-def not_in_effect(machine: Machine, services: Sequence[StaleService]) -> str:
+def cancelled(progress: Progress) -> ResultRecord:
+    """Return the result of a cancelled downgrade."""
+    if not progress.downgraded:
+        return result_record.of("downgrade cancelled")
+    return result_record.of(f"{_done(progress)}; cancelled before the fix was verified")
+
+
+def stopped(progress: Progress, why: str) -> ResultRecord:
+    """Return the result of a downgrade whose next task could not be started."""
+    headline = f"{_done(progress)}; fix not verified" if progress.downgraded else "downgrade could not be started"
+    return result_record.of(headline, failure=why)
+
+
+def failed(tx: Tx, progress: Progress, patch: StoredOrder) -> ResultRecord:
+    """Return the result of a downgrade whose patch failed."""
+    record = facts.of_failed_patch(tx, patch, "the downgrade")
+    if patch.outcome == Outcome.ROLLED_BACK:
+        status = "the rollback restored the state before the downgrade, with the newer versions"
+        return record.replacing("downgrade failed and was rolled back", status=status)
+    if patch.outcome == Outcome.ROLLBACK_FAILED:
+        return record.replacing("downgrade failed, and its rollback failed too")
+    if progress.downgraded and patch.outcome in GOOD:
+        return record.replacing(f"{_done(progress)}, but the health check did not pass")
+    return record.replacing("downgrade refused" if patch.outcome == Outcome.REFUSED else "downgrade failed")
+
+
+def untested(machine: Machine, progress: Progress) -> ResultRecord:
+    """Return the result for a target without a known failure."""
+    if not progress.downgraded:
+        return result_record.of("nothing to downgrade", status="none of the named versions is installed")
+    return result_record.of(
+        f"{_done(progress)}; result not tested",
+        status="nanny-ops knows of no failure, so it cannot test whether the downgrade helped",
+        action=[f"test {machine.name} yourself", _if_in_vain(machine, progress)],
+    )
+
+
+def not_in_effect(machine: Machine, progress: Progress, services: Sequence[StaleService]) -> ResultRecord:
     """Return the result of a downgrade that waits for the restart of some services."""
-    running = downgrade_effect.still_run([one.name for one in services])
-    step = downgrade_effect.restart_step(services, machine.place[1], machine.named)
-    return f"The downgrade is not yet in effect: {running}. {step}"
+    verify = f"after the restart, {_verify(machine)}" if progress.symptoms else f"then test {machine.name} yourself"
+    return result_record.of(
+        f"{_done(progress)}; not yet in effect",
+        status=downgrade_effect.still_run([one.name for one in services]),
+        failure=facts.failures(progress, progress.symptoms),
+        action=[downgrade_effect.restart_step(services, machine.place[1], machine.named), verify],
+    )
 
 
-def until_reboot(machine: Machine, progress: Progress) -> str:
-    """Return a sentence on the services with the newer version that the downgrade does not wait for, if any."""
-    if others := [name for name in progress.not_restarted if name not in progress.waits_for]:
-        return f"Until a restart or 'nanny-ops reboot {machine.named}', {downgrade_effect.still_run(others)}."
-    return ""
-
-
-def not_known(check: StoredOrder, unread_probe: str) -> str:
-    """Return why a check has shown neither the symptom nor its end."""
-    start = "Whether the symptom has ended is not known yet"
+def unverified(machine: Machine, progress: Progress, check: StoredOrder, unread_probe: str) -> ResultRecord:
+    """Return the result after a check that showed neither the failure nor its end."""
+    action = _verify(machine)
     if unread_probe:
-        return f"{start}: {unread_probe}"
-    if check.outcome in (*GOOD, Outcome.PARTIAL):
-        return f"{start}: the check has seen neither a failure nor a success since. Use the function that failed."
-    return f"{start}: the check has no result. {check.reason}".strip()
+        why = unread_probe
+    elif check.outcome in (*GOOD, Outcome.PARTIAL):
+        symptom = _symptom(machine, progress.symptoms[0])
+        why, first = _UNVERIFIED.get(symptom.signal, _NOT_SEEN) if symptom else _NOT_SEEN
+        why, action = why.format(symptom and symptom.subject), f"{first}, and then {action}"
+    else:
+        why = f"the test after the downgrade did not finish. {check.reason}".strip()
+    return result_record.of(
+        f"{_done(progress)}; fix not verified yet",
+        status=f"not verified, because {why}",
+        failure=facts.failures(progress, progress.symptoms, _BEFORE),
+        action=[action, _if_in_vain(machine, progress)],
+    )
 
 
-def how_to_undo(machine: Machine, updates: Sequence[RecentUpdate]) -> str:
-    """Return the offer to install the updates again whose downgrade no check could judge; empty without any."""
-    if not updates:
-        return ""
-    again = downgrade_offer.reinstall_command(machine.named, updates, is_excluded=machine.is_excluded)
-    is_fix = any(package.security for one in updates for package in one.packages)
-    return f"If the downgrade has not helped, '{again}' installs the {'security fix' if is_fix else 'update'} again."
-
-
-def ended(machine: Machine, progress: Progress) -> str:
-    """Return the result once no symptom is left."""
+def fixed(machine: Machine, progress: Progress) -> ResultRecord:
+    """Return the result once no failure is left."""
     if not progress.guilty:
-        return "The check shows no symptom."
-    return f"The symptom has ended. {earlier_downgrades(machine, progress)}".strip()
+        return result_record.of("nothing to downgrade", status="the failure no longer occurs")
+    record = result_record.of(
+        f"{_done(progress)}; the failure is fixed",
+        status="the failure no longer occurs",
+        failure=facts.failures(progress, list(progress.descriptions), _BEFORE),
+    )
+    return result_record.merged(record, facts.of_earlier_downgrades(machine, progress))
 
 
-def earlier_downgrades(machine: Machine, progress: Progress) -> str:
-    """Return the sentences on other downgrades, which may be needless or may have ended another fault."""
-    lines: list[str] = []
-    own = {one.source for one in progress.downgraded}
-    for update in machine.downgraded:
-        if update.source not in own and downgrade_offer.is_plain_name(update.source):
-            lines += [f"The earlier downgrade of {update.source} is still in place.", how_to_undo(machine, [update])]
-    return " ".join(lines)
+def not_fixed(machine: Machine, progress: Progress) -> ResultRecord:
+    """Return the result of a downgrade after which a failure continues."""
+    partly = "the downgrade fixed one failure, but another failure continues"
+    listing = f"to list the other recent updates, run '{downgrade_offer.command(machine.named)}'"
+    return result_record.of(
+        f"{_done(progress)}, but the failure continues",
+        status=partly if progress.guilty else "the downgrade did not fix the failure",
+        failure=facts.failures(progress, progress.symptoms),
+        action=[
+            facts.undo(machine, progress.on_trial) if progress.on_trial else "",
+            listing if machine.updates else "",
+        ],
+    )
 
 
-def stays(machine: Machine, progress: Progress) -> str:
-    """Return the result of a downgrade by name that has not ended all symptoms."""
-    lines = ["One symptom has ended, but another one stays." if progress.guilty else "The symptom stays."]
-    if progress.on_trial:
-        lines.append(downgrade_story.reinstall_step(machine.named, progress.on_trial, is_excluded=machine.is_excluded))
-    if machine.updates:
-        lines.append(f"'{downgrade_offer.command(machine.named)}' lists the other updates.")
-    return " ".join(lines)
+def _done(progress: Progress) -> str:
+    return f"{facts.sources(progress.downgraded) or 'nothing'} downgraded"
 
 
-def failure(patch: StoredOrder, subject: str) -> str:
-    """Return how a patch has failed; ``subject`` says what it was to do."""
-    end = "has made the guest worse, and was rolled back" if patch.outcome == Outcome.ROLLED_BACK else "did not succeed"
-    return " ".join(filter(None, [f"{subject} {end}.", patch.reason, f"See 'nanny-ops patch show {patch.id}'."]))
+def _verify(machine: Machine) -> str:
+    return f"run 'nanny-ops patch {machine.named} --dry-run' to verify the fix"
+
+
+def _if_in_vain(machine: Machine, progress: Progress) -> str:
+    return f"if the downgrade did not help, {facts.undo(machine, progress.on_trial)}" if progress.on_trial else ""
+
+
+def _symptom(machine: Machine, key: str) -> Regression | None:
+    return next((one.symptom for one in failure_history.of(machine.status).regressions if one.symptom.key == key), None)

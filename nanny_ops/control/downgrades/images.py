@@ -28,19 +28,19 @@ def outside_data(machine: Machine, sources: Sequence[str]) -> list[str]:
 
 
 def warnings(machine: Machine, updates: Sequence[RecentUpdate]) -> Iterator[str]:
-    """Yield the risks of taking the images among these updates back."""
+    """Yield the risks of downgrading the images among these updates."""
     sources = sorted({one.source for one in updates if is_image(one.source)})
     if not sources:
         return
-    yield f"{join_names(sources)} may have migrated data, which the previous image then cannot read, or damages."
+    yield f"{join_names(sources)} may have migrated data, which the previous image may misread or damage."
     if outside := outside_data(machine, sources):
-        yield f"No snapshot covers {join_names(outside)}; back that up first."
+        yield f"No snapshot covers {join_names(outside)}; take a backup of that data first."
     patches = {one.patch_id for one in updates if one.source in sources}
     others = {one.source for one in machine.updates if one.patch_id in patches}.difference(sources)
     for project in _projects(machine):
         if _images(project).intersection(sources) and (staying := sorted(_images(project) & others)):
-            advice = "If their versions must match, name them all."
-            yield f"The same patch has also updated {join_names(staying)} in the project {project.name}. {advice}"
+            advice = "If their versions must match, downgrade all of these images."
+            yield f"The same patch also updated {join_names(staying)} in the project {project.name}. {advice}"
 
 
 def _projects(machine: Machine) -> list[Project]:

@@ -9,7 +9,7 @@ import msgspec
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import course
+from nanny_ops.control.downgrades import course, late_result
 from nanny_ops.control.downgrades import plan as downgrade_plan
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
@@ -27,7 +27,7 @@ from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
 
 class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
-    """Takes recent updates of one target back."""
+    """Downgrades recent updates of one target."""
 
     name = "downgrade"
     noun = "downgrade"
@@ -42,6 +42,10 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
             run.start()
             (driver if run.spec.search else course).advance(run)
         return run.due_at
+
+    def revise(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Store the result that a later check has shown."""
+        late_result.revise(ParentOrder(tx, order, now))
 
     def admit(self, tx: Tx, parent: StoredOrder, child: StoredOrder, now: datetime) -> str:
         """Let every step begin; a patch asks the gate itself, as a single order does."""
@@ -60,13 +64,15 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
         step = order_store.find(tx, progress.orders[-1]) if progress.step else None
         is_restoring = progress.search is not None and progress.search.ending is not None
         if step is not None and step.status in (Status.PENDING, Status.DELIVERED) and not is_restoring:
-            lifecycle.cancel(tx, step, "Its downgrade was cancelled.", now)
+            lifecycle.cancel(tx, step, "The downgrade was cancelled.", now)
         if progress.search is not None:
             progress.search.question = None
         lifecycle.log_audit(tx, order, "cancel", now)
         wakeup_store.add(tx, order, now)
         reason = (
-            "The search ends after it has installed all updates again." if is_search else "It ends after this step."
+            "The search ends after it has installed all updates again."
+            if is_search
+            else "The downgrade ends after this step."
         )
         return lifecycle.change(tx, order, result=msgspec.to_builtins(progress), reason=reason)
 
@@ -96,6 +102,7 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
             steps=search.steps,
             faulty=search.faulty,
             question=search.question,
+            record=progress.record,
         )
 
 

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from nanny_ops.control.advisories import version as versions
 from nanny_ops.control.applications.status import Known
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
@@ -14,6 +15,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import Conflict
@@ -50,6 +52,9 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
         )
         if not is_recent and undone:
             if version and all(one.version != version for one in undone):
+                if not _may_have_existed(tx, machine, name, version, {one.version for one in undone}):
+                    message = f"No host or guest was offered {name} {version}. {name} is downgraded already."
+                    raise Conflict(message, package=name, refusal="unknown_version")
                 warnings.append(f"{name} is downgraded already. {_how_to_name(name, undone[0])}")
             continue
         if version and present and version not in present:
@@ -93,18 +98,44 @@ def _full_version(machine: Machine, name: str, version: str) -> str:
 def _of_other_version(tx: Tx, machine: Machine, name: str, version: str, present: set[str]) -> list[str]:
     """Return the warnings for a version that is not installed. Raises Conflict if it is meant as apt would read it.
 
-    A playbook's harmful version also becomes an old one, by its correction. Only a downgrade tells the two apart.
+    A playbook's faulty version also becomes an old one, by its correction. Only a downgrade tells the two apart.
     """
     replaced = next((one for one in _packages(machine.updates, name) if version in _spellings(one.old_version)), None)
     was_downgraded = _was_downgraded(tx, machine, name, version)
     start = f"{name}={version} changes nothing, since NAME=VERSION names the version to remove."
     if replaced is None:
-        return [] if was_downgraded else [f"{start} {machine.name} has {name}={max(present)}."]
+        if was_downgraded:
+            return []
+        if not _may_have_existed(tx, machine, name, version, present):
+            raise Conflict(
+                _unknown_version(machine, name, version, max(present)), package=name, refusal="unknown_version"
+            )
+        return [f"{start} {machine.name} has {name}={max(present)}."]
     text = f"{start} {_how_to_name(name, replaced)}"
     if not was_downgraded:
         nothing_to_do = f"If {version} is the faulty version, there is nothing to do: it is no longer installed."
         raise Conflict(f"{text} {nothing_to_do}", package=name, refusal="old_version")
     return [text]
+
+
+def _may_have_existed(tx: Tx, machine: Machine, name: str, version: str, present: set[str]) -> bool:
+    """Return whether a version may be the faulty version of a playbook for many targets, rather than a typing error.
+
+    Retention deletes old offers, so every complete version below the installed version counts. Digests have no order.
+    """
+    if image_name.is_image(name):
+        return True
+    packages = {name, *(one.name for one in _packages([*machine.updates, *machine.downgraded], name))}
+    if any(version in offered for offered in offered_store.first_seen(tx, machine.agent.team_id, packages).values()):
+        return True
+    return any(version not in _spellings(one) and versions.is_older("deb", version, one) for one in present)
+
+
+def _unknown_version(machine: Machine, name: str, version: str, installed: str) -> str:
+    return (
+        f"No host or guest was offered {name} {version}; {machine.name} has version {installed}. "
+        f"NAME=VERSION names the version to remove, so write {name}={installed}, or {name} alone."
+    )
 
 
 def _spellings(version: str) -> set[str]:
@@ -113,11 +144,11 @@ def _spellings(version: str) -> set[str]:
 
 
 def _how_to_name(name: str, package: ReplacedPackage) -> str:
-    return f"To go back to {package.old_version}, write {name}={package.version}, or {name} alone."
+    return f"To downgrade to {package.old_version}, write {name}={package.version}, or {name} alone."
 
 
 def _was_downgraded(tx: Tx, machine: Machine, name: str, version: str) -> bool:
-    """Return whether a version has been taken back on any target of the team, since a playbook is for many."""
+    """Return whether a version was downgraded on any target of the team, since a playbook is for many."""
     orders = order_store.last_of_kind(tx, machine.agent.team_id, patch_downgrade.PARENT_KIND, MAX_REMEMBERED)
     updates = [*machine.downgraded, *(one for order in orders for one in order.result_as(Progress).downgraded)]
     return any(version in (one.version, image_name.short(one.version)) for one in _packages(updates, name))
@@ -149,4 +180,4 @@ def _unknown(machine: Machine, name: str) -> str:
     close = difflib.get_close_matches(name, known, n=1) or sorted(word for word in known if name in word)
     hint = f" Did you mean {close[0]}?" if close else ""
     listing = downgrade_offer.command(machine.named)
-    return f"{machine.name} has no recent update of {name!r}.{hint} '{listing}' lists them all."
+    return f"{machine.name} has no recent update of {name!r}.{hint} '{listing}' lists the recent updates."

@@ -79,7 +79,7 @@ async def show_recent_updates(visit: AsVisit, guest_id: str, choice: Annotated[C
 @router.post("/guests/{guest_id}/downgrade")
 @directory.action("Downgrade an update of a guest", "/console/guests", also="take back regression package")
 async def downgrade_guest(visit: AsVisit, guest_id: str, choice: Annotated[Choice, Form()]) -> Response:
-    """Order the downgrade, once however often its form is sent."""
+    """Start the downgrade, once however often its form is sent."""
     _, target = await _target(visit, guest_id)
     request = parse(DowngradeRequest, target | choice.to_fields())
     run = await downgrade_api.create_downgrade(request, visit.person, visit.control, Response(), choice.key)

@@ -7,7 +7,7 @@ import msgspec
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import steps
+from nanny_ops.control.downgrades import facts, steps
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, Step
 from nanny_ops.control.orders import lifecycle, order_kind, order_service, parent
@@ -15,12 +15,13 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, Forbidden, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+from nanny_ops.protocol.result_record import ResultRecord
 
 #: How often a child that has not begun is looked at; only its end wakes the parent.
 START_INTERVAL = timedelta(seconds=10)
 #: The errors with which the control plane refuses a child order.
 REFUSALS = (Conflict, Forbidden, NotFound, NoScriptForTarget, ValidationFailed)
-AGENT_LEFT = "The agent has left the team."
+AGENT_LEFT = "the agent was removed from the team"
 
 
 class ParentOrder:
@@ -74,12 +75,13 @@ class ParentOrder:
             self.tx, self.order, result=msgspec.to_builtins(self.progress), reason=reason, updated_at=self.now
         )
 
-    def finish(self, outcome: Outcome, reason: str) -> None:
+    def finish(self, outcome: Outcome, record: ResultRecord) -> None:
         """End the order, and emit the event ``downgrade.ended``."""
         tx, order, progress = self.tx, self.order, self.progress
         status = Status.COMPLETED if outcome in GOOD else Status.FAILED
         if outcome is Outcome.CANCELLED:
             status = Status.CANCELLED
+        progress.record, reason = record, facts.as_reason(record)
         result = msgspec.to_builtins(progress)
         lifecycle.move(tx, order, status, self.now, outcome=outcome.value, reason=reason, result=result)
         detail = {

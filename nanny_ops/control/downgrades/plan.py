@@ -1,4 +1,4 @@
-"""Plan a downgrade: the updates that it takes back, the fixes that it removes, and what refuses it."""
+"""Plan a downgrade: its updates, the security updates that it removes, and the reason for a refusal."""
 
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -7,7 +7,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
-from nanny_ops.control.downgrades import choices, ending, names, steps, symptoms
+from nanny_ops.control.downgrades import choices, names, steps, symptoms
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
@@ -25,9 +25,7 @@ from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
 
-_RESTARTS = (
-    "Services that use these packages are restarted. Some are not, such as Docker's engine; the result lists them."
-)
+_RESTARTS = "Services that use these packages are restarted, except protected services such as Docker's engine."
 
 
 @dataclass(frozen=True)
@@ -78,7 +76,11 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Setti
         updates = [one for one in updates if one.source in progress.waiting]
     else:
         waiting = list(dict.fromkeys(one.source for one in updates))
-        progress = Progress(waiting=waiting, symptoms=symptoms.keys(tx, machine, request))
+        keys, known = symptoms.keys(tx, machine, request), symptoms.known(tx, machine)
+        progress = Progress(
+            waiting=waiting, symptoms=keys, descriptions={key: known[key] for key in keys if key in known}
+        )
+    progress.cves = {one.source: one.cves for one in updates if one.cves}
     if progress.search is not None:
         warnings += planning.warnings(machine, progress.search, updates)
     else:
@@ -118,30 +120,32 @@ def _require_free(tx: Tx, machine: Machine) -> None:
         raise Conflict(refusal)
     for other in order_store.open_of_kind(tx, machine.agent.team_id, patch_downgrade.PARENT_KIND):
         if other.request_as(DowngradeSpec).place == machine.place:
-            advice = f"Wait for it, or run 'nanny-ops order cancel {other.id}'."
-            raise Conflict(f"Another downgrade of {machine.name} has not ended. {advice}", order_id=other.id)
+            advice = f"Wait for its result, or run 'nanny-ops order cancel {other.id}'."
+            raise Conflict(f"Another downgrade of {machine.name} is still running. {advice}", order_id=other.id)
 
 
 def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
     spec, waiting = found.spec, found.progress.waiting
     if not waiting:
-        return ["None of these updates is installed."]
+        return ["None of the named versions is installed, so there is nothing to downgrade."]
     if spec.options.protect == "none":
-        way_back = "A host has no snapshot, so it is not rolled back if it gets worse."
+        rollback = "A host has no snapshot, so it cannot be rolled back if the downgrade breaks a service."
     elif served:
-        way_back = f"The guest serves {named_storages(served)}, so it is not rolled back if it gets worse."
+        rollback = (
+            f"The guest serves {named_storages(served)}, so it is not rolled back if the downgrade breaks a service."
+        )
     elif downgrade_images.outside_data(machine, waiting):
-        way_back = "The project has data outside the snapshot, so the guest is not rolled back if it gets worse."
+        rollback = "The project has data outside the snapshot, so the guest is not rolled back if the downgrade fails."
     elif spec.options.rollback == "never":
-        way_back = "As in its patch, the guest is not rolled back if it gets worse."
+        rollback = "The patch had --rollback never, so the guest is not rolled back if the downgrade breaks a service."
     else:
-        way_back = "If possible, a new snapshot is taken first, and restored if the downgrade harms the guest."
-    kept = "Data and all other updates stay."
+        rollback = "If possible, a snapshot is taken first. The guest is rolled back if the downgrade breaks a service."
+    kept = "The downgrade keeps all data and all other updates."
     if not all(map(is_image, waiting)):
         kept += f" {_RESTARTS}"
     if any(map(is_image, waiting)):
         kept += f" {downgrade_images.RECREATED}"
-    return [kept, way_back, ending.HELD]
+    return [kept, rollback, "The removed version is held until a newer version is available."]
 
 
 def _offer(tx: Tx, machine: Machine) -> downgrade_offer.Offer:
@@ -155,13 +159,15 @@ def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
     notes = []
     for update in machine.downgraded:
         again = downgrade_offer.reinstall_command(machine.named, [update], is_excluded=machine.is_excluded)
-        notes.append(f"{update.source} is downgraded; '{again}' installs its update again.")
+        notes.append(f"{update.source} is downgraded. To install the update again, run '{again}'.")
     if refusal := patch_downgrade.refusal_by(machine.agent):
         return [*notes, refusal]
     if not listed.updates:
-        rule = f"A careful patch saves the packages of dpkg and the images that it replaces, for {SAVED_FOR.days} days."
-        instead = "Otherwise install an older version by hand, or go back to a snapshot or backup."
-        return [*notes, f"{machine.name} has no update to take back. {rule} {instead}"]
+        rule = (
+            f"A patch with safeguards saves the Debian packages and images that it replaces for {SAVED_FOR.days} days."
+        )
+        instead = "For other updates, install an older version by hand, roll back to a snapshot, or restore a backup."
+        return [*notes, f"{machine.name} has no update that can be downgraded. {rule} {instead}"]
     if listed.symptoms:
         return notes
-    return [*notes, "No check sees a clear fault. If a service fails, choose an update that it uses."]
+    return [*notes, "nanny-ops knows of no failure. If a service fails, choose an update that this service uses."]

@@ -9,6 +9,7 @@ from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SearchAnswer, SearchQuestion, SearchStep, SymptomState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import PatchOptions
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import EPOCH
 
 Step = Literal["", "downgrade", "check", "reinstall"]
@@ -38,7 +39,7 @@ class Ending:
     """The result of a search that found no faulty update. It is reported after all updates are installed again."""
 
     outcome: Outcome
-    text: str
+    record: ResultRecord
     symptom: SymptomState = "unknown"
     cleared: list[str] = field(default_factory=list)
 
@@ -75,10 +76,10 @@ class SearchProgress:
     answer: SearchAnswer | None = None
     #: The sources that are confirmed as faulty.
     faulty: list[str] = field(default_factory=list)
-    #: Set while the search installs all updates again; with the failed attempts, and the reason for the last one.
+    #: Set while the search installs all updates again; with the failed attempts, and how the last one failed.
     ending: Ending | None = None
     failed_restores: int = 0
-    restore_error: str = ""
+    restore_failure: ResultRecord | None = None
 
 
 @dataclass(kw_only=True)
@@ -108,6 +109,13 @@ class Progress:
     not_restarted: list[str] = field(default_factory=list)
     waits_for: list[str] = field(default_factory=list)
     is_cancelled: bool = False
+    #: The services that its patches restarted.
+    restarted: list[str] = field(default_factory=list)
+    #: As at the start: the description of each failure by its key, and the CVEs that each update fixes by its source.
+    descriptions: dict[str, str] = field(default_factory=dict)
+    cves: dict[str, list[str]] = field(default_factory=dict)
+    #: The result; None until the end, and for a downgrade that ended before 0.9.0.
+    record: ResultRecord | None = None
     #: None for a named downgrade, and for a search that was started before 0.9.0.
     search: SearchProgress | None = None
 

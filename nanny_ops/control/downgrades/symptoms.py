@@ -28,7 +28,7 @@ from nanny_ops.protocol.regression import MAX_ENTRIES, RegressionOrder
 DAMAGE, PROBES = "@damage", "@probes"
 #: The symptoms of one service that begin within this time are one failure.
 SAME_ONSET = timedelta(hours=1)
-_TOO_RARE = "the failure is so rare that its absence during a search would prove nothing."
+_TOO_RARE = "the failure is so rare that its absence during a search would prove nothing"
 
 
 def known(tx: Tx, machine: Machine) -> dict[str, str]:

@@ -22,6 +22,10 @@ class ParentKind(OrderKind[Request, OrderResult, Response], ABC):
     def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Advance an order by one step; return when the next one is due, unless a child ends before."""
 
+    def revise(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Update the result of an order that is woken after its end; most kinds have nothing to update."""
+        del tx, order, now
+
     @abstractmethod
     def admit(self, tx: Tx, parent: StoredOrder, child: StoredOrder, now: datetime) -> str:
         """Return why a child must wait when its agent asks to begin; empty if it need not."""
@@ -58,7 +62,10 @@ def advance(tx: Tx, order_id: str, team_id: str, now: datetime) -> StoredOrder |
     lock(tx, team_id)
     wakeup_store.clear(tx, order_id)
     parent = order_store.get(tx, order_id, None, [team_id])
-    if parent is None or parent.status not in OPEN:
+    if parent is None:
+        return None
+    if parent.status not in OPEN:
+        _kind_of(parent).revise(tx, parent, now)
         return None
     if (next_at := _kind_of(parent).advance(tx, parent, now)) is not None:
         wakeup_store.add(tx, parent, next_at)

@@ -1,6 +1,5 @@
 """``nanny-ops patch downgrade``: list the recent updates of a guest, downgrade one, or search for the faulty one."""
 
-import re
 import shlex
 import uuid
 from dataclasses import asdict
@@ -17,6 +16,7 @@ from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError, ValidationFailed
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRun
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.logic import probe_text
@@ -33,16 +33,18 @@ COLUMNS: dict[str, Column] = {
 }
 #: The services that a row names, and the source packages that the plan of a search names.
 NAMED, NAMED_SOURCES = 4, 12
-_BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z'])")
 PACKAGES_HELP = "Packages, image:NAME, or NAME=VERSION with the version to remove. Without any, list the updates."
 PROBE_HELP = "Test with a URL, check:NAME, unit:NAME or tcp:PORT."
 RUN_HELP = "Test with a local command, as 'git bisect run' does."
-VENDOR_HELP = "Include vendors' releases and Compose images, which may have migrated data."
-EXCLUDED_HELP = "Also an excluded guest."
+VENDOR_HELP = "Include upstream releases and Compose images, which may have migrated data."
+EXCLUDED_HELP = "Downgrade even if the guest is excluded."
 TIMEOUT_HELP = "Time limit for each run of the command."
 MORE = "More"
 Words = list[str] | None
-Search = Annotated[bool, typer.Option("--search", help="Bisect; by default the reported failure is the test.")]
+Search = Annotated[
+    bool,
+    typer.Option("--search", help="Find the faulty update by bisection. The default test is the reported failure."),
+]
 Run = Annotated[str | None, typer.Option("--run", metavar="COMMAND", help=RUN_HELP)]
 #: A search waits 30 minutes for each answer, so the command must end before that.
 RunTimeout = Annotated[int, duration(TIMEOUT_HELP, "--run-timeout", low=1, high=25 * 60, rich_help_panel=MORE)]
@@ -61,14 +63,14 @@ def downgrade(
     ask: Ask = False,
     allow_vendor: Annotated[bool, typer.Option("--allow-vendor", help=VENDOR_HELP, rich_help_panel=MORE)] = False,
     ignore_exclusion: IgnoreExclusion = False,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan, and change nothing.")] = False,
     host: OfHost = False,
     yes: Yes = False,
     as_json: AsJson = False,
 ) -> None:
-    """Downgrade a recent update or search for the faulty one, and keep the data.
+    """Downgrade a recent update, or search for the faulty update; data is kept.
 
-    It shows its plan, asks, and waits. The exit code is 18 if the failure stays.
+    Shows the plan, asks for confirmation, and waits. The exit code is 18 if the failure continues.
     """
     tester = search_tester.choose(search=search, has_probes=bool(probe), command=run, seconds=run_timeout, ask=ask)
     if ask and not (dry_run or search_tester.has_terminal()):
@@ -77,7 +79,7 @@ def downgrade(
     if is_list and yes:  # a script whose variable is empty must not pass for a downgrade
         raise SettingsError("Name a package, or give --search. Without --yes, this lists the recent updates.")
     if as_json and not (is_list or dry_run or yes):
-        raise SettingsError("With --json nothing is asked; give --yes.")
+        raise SettingsError("--json cannot ask for confirmation; add --yes.")
     terms = {
         "packages": patch_choice.split_values(packages),
         "search": search,
@@ -101,7 +103,7 @@ def downgrade(
             ended, code = (
                 search_session.Session(client, order_id, tester).run() if tester else (_follow(client, order_id), 0)
             )
-            _finish(plan, ended, code, as_json=as_json)
+            _finish(ended, code, as_json=as_json)
 
 
 def is_patch_of_namesake(line: TypedLine) -> bool:
@@ -134,21 +136,21 @@ def _plan(client: Client, request: dict[str, Any]) -> DowngradePlan:
 def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
     print_lines(plan.symptoms)
     if plan.updates:
-        title = f"Recent updates of {plan.name}: suspects first, then those that services use"
+        title = f"Recent updates of {plan.name}: suspected updates first, then those that services use"
         show([_row(one) for one in plan.updates], COLUMNS, as_json=False, title=printable(title))
-    print_lines([*plan.notes, *_BETWEEN_SENTENCES.split(plan.advice)])
+    print_lines([*plan.notes, plan.advice])
     if plan.way_back:
         print_lines([f"Next: {plan.way_back}"])
     elif not all(one.refusal for one in plan.updates):
-        print_lines([f"To take one back: nanny-ops patch downgrade {shlex.join(target)} UPDATE"])
+        print_lines([f"To downgrade an update: nanny-ops patch downgrade {shlex.join(target)} UPDATE"])
 
 
 def _row(update: DowngradeChoice) -> dict[str, str]:
     details = []
     if update.is_suspect:
-        details.append("Main suspect." if update.is_likely else "Suspect.")
+        details.append("Likely cause." if update.is_likely else "Suspected.")
     if update.security:
-        details.append(f"Fixes {counted(len(update.cves), 'CVE')}." if update.cves else "Security fix.")
+        details.append(f"Fixes {counted(len(update.cves), 'CVE')}." if update.cves else "Security update.")
     return {
         "source": update.source,
         "used_by": first_of([name.removesuffix(".service") for name in update.services], NAMED),
@@ -172,19 +174,9 @@ def _describe(plan: DowngradePlan) -> list[str]:
 
 def _confirm(plan: DowngradePlan, *, yes: bool) -> None:
     typer.echo("\n".join(map(printable, _describe(plan))), err=True)
-    if not (yes or prompt.confirm(f"Go ahead on {printable(plan.name)}?")):
+    if not (yes or prompt.confirm(f"Continue on {printable(plan.name)}?")):
         typer.echo("Nothing was changed.", err=True)
         raise typer.Exit(1)
-
-
-def _result(plan: DowngradePlan, ended: DowngradeRun) -> list[str]:
-    """Return the result with the fixes that a search has removed, and without what was printed with the plan."""
-    sources = {one.source for one in ended.downgraded}
-    fixes = [one.reopens() for one in plan.updates if one.source in sources]
-    told = {"", *plan.notes, *(() if plan.steps else plan.warnings)}  # a search repeats what it left out
-    news = [one for one in (*_BETWEEN_SENTENCES.split(ended.reason), *fixes) if one not in told]
-    first, *rest = news or [ended.reason]
-    return [f"{ended.name}: {first}", *rest]
 
 
 def _follow(client: Client, order_id: str) -> DowngradeRun:
@@ -195,10 +187,12 @@ def _follow(client: Client, order_id: str) -> DowngradeRun:
         return client.downgrade(order_id)
 
 
-def _finish(plan: DowngradePlan, ended: DowngradeRun, code: int, *, as_json: bool) -> NoReturn:
+def _finish(ended: DowngradeRun, code: int, *, as_json: bool) -> NoReturn:
     """Print the result, and exit with ``code``, or with the code of the outcome if that is 0."""
     if as_json:
         show_one(asdict(ended), as_json=True)
+    elif ended.record is None:  # a control plane before 0.9.0
+        print_lines([f"{ended.name}: {ended.reason}"])
     else:
-        print_lines(_result(plan, ended))
+        print_lines([f"{ended.name}: {ended.record.headline}", *record_text.lines(ended.record, indent="  ")])
     raise typer.Exit(code or patch_wait.CODES.get(ended.outcome or "unknown", patch_wait.FAILED))

@@ -65,6 +65,7 @@ class Changes:
         if may_have_changed or self.downgraded != before:
             report = restored(patch_store.report_of(self._run.tx, patch.id) or {})
             progress.has_changed, progress.needs_reboot = True, bool(report.reboot_required)
+            progress.restarted = list(dict.fromkeys([*progress.restarted, *report.restarted]))
             progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
             progress.changed_at, search.is_checked = patch_downgrade.ended_at(patch, self._run.now), False
             self._reopen_damage()

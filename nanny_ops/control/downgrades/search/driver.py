@@ -5,17 +5,19 @@ Every end without a faulty update goes through ``SearchProgress.ending``, which 
 
 from datetime import timedelta
 
-from nanny_ops.control.downgrades import ending, parent_order, symptoms
+from nanny_ops.control.downgrades import facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import Ending, Progress, SearchProgress
-from nanny_ops.control.downgrades.search import bisection, failures, texts
+from nanny_ops.control.downgrades.search import bisection, failures, results, texts
 from nanny_ops.control.downgrades.search.bisection import Conclusion, Trial
 from nanny_ops.control.downgrades.search.changes import Changes
 from nanny_ops.control.downgrades.search.trials import Trials
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import confirmation, downgrade_effect, failure_history, recent_updates
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.result_record import ResultRecord
 
 #: No test begins later than this after the start of the search.
 DEADLINE = timedelta(hours=6)
@@ -50,8 +52,10 @@ def _lose_target(run: ParentOrder, outcome: Outcome, why: str) -> None:
         progress.on_trial = [one for one in search.candidates if one.source in sources] or progress.on_trial
         progress.has_changed = search.is_uncertain = True
     search.question, progress.symptom = None, "unknown"
-    state = texts.state_at_end(progress, search, run.spec.name, is_excluded=run.spec.ignore_exclusion)
-    run.finish(outcome, f"The search cannot continue: {why} {state}")
+    end = results.failed(result_record.of(failure=f"the search cannot continue: {why}"))
+    run.finish(
+        outcome, results.without_cause(progress, search, end, run.spec.name, is_excluded=run.spec.ignore_exclusion)
+    )
 
 
 def _of_earlier_release(progress: Progress, machine: Machine) -> SearchProgress:
@@ -59,9 +63,9 @@ def _of_earlier_release(progress: Progress, machine: Machine) -> SearchProgress:
     source = progress.waiting[:1] if progress.step == "downgrade" else []
     known = [*machine.downgraded, *machine.updates]
     current = {one.source: one for one in (*progress.on_trial, *(one for one in known if one.source in source))}
-    end = Ending(Outcome.UNKNOWN, texts.upgraded(machine), cleared=progress.cleared)
+    end = Ending(Outcome.UNKNOWN, results.upgraded(machine), cleared=progress.cleared)
     if progress.is_cancelled:
-        end = Ending(Outcome.CANCELLED, texts.CANCELLED, cleared=progress.cleared)
+        end = Ending(Outcome.CANCELLED, results.cancelled(machine), cleared=progress.cleared)
     return SearchProgress(candidates=list(current.values()), expected=source, ending=end)
 
 
@@ -78,7 +82,7 @@ class _Driver:
         elif self._search.ending is not None or self._progress.is_cancelled:
             return True
         elif self._changes.is_disturbed():
-            self._give_up(Outcome.UNKNOWN, texts.disturbed(self._machine))
+            self._give_up(Outcome.UNKNOWN, results.disturbed(self._machine))
         elif run.child is None:
             self._trials.read_answer()
         elif not self._trials.read_check(run.child):
@@ -89,12 +93,13 @@ class _Driver:
     def proceed(self) -> None:
         """Place the next order, ask the next question, or end."""
         if self._progress.is_cancelled:
-            self._give_up(Outcome.CANCELLED, texts.CANCELLED)
+            self._give_up(Outcome.CANCELLED, results.cancelled(self._machine))
         if self._search.ending is None:
             try:
                 self._follow(bisection.next_step(self._search.groups, self._search.steps, self._search.refused))
             except parent_order.REFUSALS as error:
-                self._give_up(self._run.outcome_of_refusal(), f"The next step was refused: {error.message}")
+                refusal = result_record.of(failure=f"the next step was refused: {error.message}")
+                self._give_up(self._run.outcome_of_refusal(), results.failed(refusal))
         if self._search.ending is not None:
             self._restore(self._search.ending)
 
@@ -106,23 +111,23 @@ class _Driver:
         is_declined = patch.outcome in _DECLINED and not search.is_uncertain
         if is_restore:
             search.failed_restores += 1
-            search.restore_error = ending.failure(patch, "The reinstallation")
+            search.restore_failure = facts.of_failed_patch(self._run.tx, patch, "the reinstallation")
         elif self._progress.is_cancelled:
-            self._give_up(Outcome.CANCELLED, texts.CANCELLED)
+            self._give_up(Outcome.CANCELLED, results.cancelled(self._machine))
         elif are_needs_unknown and is_declined and self._progress.has_changed and search.wanted:
             search.refused.append(search.wanted)
         else:
             outcome = parent_order.outcome_of_failed(patch)
             outcome = self._run.outcome_of_refusal() if outcome is Outcome.REFUSED else outcome
-            self._give_up(outcome, ending.failure(patch, "A step of the search"))
+            self._give_up(outcome, results.failed(facts.of_failed_patch(self._run.tx, patch, "a step of the search")))
 
     def _follow(self, step: Trial | Conclusion) -> None:
         if isinstance(step, Conclusion) and step.finding != "found":
             self._search.ending = self._without_cause(step)
         elif isinstance(step, Trial) and self._trials.is_unanswered:
-            self._give_up(Outcome.UNKNOWN, texts.unanswered(self._machine))
+            self._give_up(Outcome.UNKNOWN, results.unanswered(self._machine))
         elif isinstance(step, Trial) and self._is_overdue:
-            self._give_up(Outcome.UNKNOWN, texts.overdue(self._machine, DEADLINE))
+            self._give_up(Outcome.UNKNOWN, results.overdue(self._machine, DEADLINE))
         elif sorted(step.downgraded) in self._search.refused:  # apt has accepted this state before, and now refuses it
             self._search.ending = self._without_cause(Conclusion("undecided", sources=step.downgraded))
         elif step.downgraded != self._changes.downgraded:
@@ -143,10 +148,11 @@ class _Driver:
         if conclusion.finding == "not_fixed":
             return self._not_fixed()
         if conclusion.finding == "not_failing":
-            return Ending(Outcome.NOTHING_TO_DO, texts.NOT_FAILING, "ended")
+            return Ending(Outcome.NOTHING_TO_DO, results.NOT_FAILING, "ended")
         if conclusion.finding == "undecided":
-            return Ending(Outcome.UNKNOWN, texts.undecided(machine, search, conclusion.sources))
-        return Ending(Outcome.UNKNOWN, texts.NOT_RETURNED if conclusion.finding == "not_returned" else texts.UNRELIABLE)
+            return Ending(Outcome.UNKNOWN, results.undecided(machine, search, conclusion.sources))
+        has_stopped = conclusion.finding == "not_returned"
+        return Ending(Outcome.UNKNOWN, results.NOT_RETURNED if has_stopped else results.unreliable(machine))
 
     def _not_fixed(self) -> Ending:
         """Clear the candidates, except those whose newer version was still running during the test."""
@@ -157,13 +163,13 @@ class _Driver:
         cleared = [source for source in self._progress.waiting if source not in untested]
         if untested:
             services = list(dict.fromkeys(one.name for source in untested for one in running[source]))
-            return Ending(Outcome.UNKNOWN, texts.not_in_effect(machine, untested, services), "unknown", cleared)
+            return Ending(Outcome.UNKNOWN, results.not_in_effect(machine, untested, services), "unknown", cleared)
         for source in cleared:
             recent_updates.remember_try(self._run.tx, machine.place, source, self._run.now)
-        return Ending(Outcome.UNHEALTHY, texts.not_fixed(machine, cleared), "stays", cleared)
+        return Ending(Outcome.UNHEALTHY, results.not_fixed(machine, self._search, cleared), "stays", cleared)
 
-    def _give_up(self, outcome: Outcome, text: str) -> None:
-        self._search.ending = self._search.ending or Ending(outcome, text)
+    def _give_up(self, outcome: Outcome, record: ResultRecord) -> None:
+        self._search.ending = self._search.ending or Ending(outcome, record)
 
     def _restore(self, end: Ending) -> None:
         """Install all updates again, and end the search when that is done or has failed too often."""
@@ -174,12 +180,13 @@ class _Driver:
                 self._changes.place(bisection.ALL_INSTALLED)
             except parent_order.REFUSALS as error:
                 search.failed_restores += 1
-                search.restore_error = f"The reinstallation was refused: {error.message}"
-                run.wait(run.now + RESTORE_PAUSE, search.restore_error)
+                search.restore_failure = result_record.of(failure=f"the reinstallation was refused: {error.message}")
+                run.wait(run.now + RESTORE_PAUSE, f"The reinstallation was refused: {error.message}")
             return
         progress.symptom, progress.cleared, progress.waits_for = end.symptom, end.cleared, []
         outcome = Outcome.PARTIAL if progress.on_trial else end.outcome
-        run.finish(outcome, texts.without_cause(self._machine, progress, search, end.text))
+        named, is_excluded = self._machine.named, self._machine.is_excluded
+        run.finish(outcome, results.without_cause(progress, search, end.record, named, is_excluded=is_excluded))
 
     def _succeed(self, found: Conclusion) -> None:
         run, progress, search, place = self._run, self._progress, self._search, self._machine.place
@@ -193,4 +200,4 @@ class _Driver:
             failure_history.blame_downgraded(run.tx, place, guilty, others)
         if keys != [symptoms.DAMAGE]:
             confirmation.confirm(run.tx, place, faulty, keys, run.now)
-        run.finish(Outcome.OK, texts.found(self._machine, progress, search))
+        run.finish(Outcome.OK, results.found(self._machine, progress, search))

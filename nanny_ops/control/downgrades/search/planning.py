@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import choices, ending, symptoms
+from nanny_ops.control.downgrades import choices, symptoms
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
@@ -31,11 +31,12 @@ def start(
     tx: Tx, machine: Machine, request: DowngradeRequest, chosen: Sequence[DowngradeChoice], now: datetime
 ) -> Progress:
     """Return the first state of a search among the chosen updates. Raises Conflict."""
-    reported = list(failures.reported(tx, machine))
+    descriptions = failures.reported(tx, machine)
+    reported = list(descriptions)
     if not (reported or request.probes or request.ask):
         raise Conflict(
             f"No failure is reported on {machine.name}, so the search needs a test from you. "
-            "Add --probe (probes) with a check that fails, --run with a command, or --ask (ask) to test by hand.",
+            "Add --probe (probes) with a probe that fails, --run with a command, or --ask (ask) to test by hand.",
             refusal="no_symptom",
         )
     scope = _scope(tx, machine, request, {one.source for one in chosen}, now)
@@ -54,13 +55,13 @@ def start(
     )
     deciding = [] if request.ask else [symptoms.PROBES] if request.probes else reported
     sources = list(dict.fromkeys(one.source for one in chosen if one.source in needs))
-    return Progress(waiting=sources, symptoms=deciding, search=search)
+    return Progress(waiting=sources, symptoms=deciding, descriptions=descriptions, search=search)
 
 
 def _scope(
     tx: Tx, machine: Machine, request: DowngradeRequest, chosen: set[str], now: datetime
 ) -> downgrade_search.Scope:
-    """Return the candidates and the chosen updates that are left out. Raises Conflict if no candidate remains."""
+    """Return the candidates and the chosen updates that are skipped. Raises Conflict if no candidate remains."""
     key = (machine.agent.id, machine.target.name)
     held = hold.patterns_by_target(tx, machine.agent.team_id, [key], now)[key]
     excluded = _unsupported(tx, machine) | {
@@ -69,9 +70,12 @@ def _scope(
     found = downgrade_search.scope(machine.updates, held, now, allow_vendor=request.allow_vendor, excluded=excluded)
     left_out = {source: why for source, why in found.left_out.items() if source in chosen}
     if not found.tried:
-        listing = f"{texts.left_out(left_out)} '{downgrade_offer.command(machine.named)}' lists the updates".strip()
-        other = f"'nanny-ops investigate {machine.named}' looks for another cause"
-        raise Conflict(f"{machine.name} has no recent update that a search can test. {listing}, and {other}.")
+        skipped = f" Skipped: {texts.skipped(left_out)}." if left_out else ""
+        raise Conflict(
+            f"{machine.name} has no recent update that a search can test.{skipped} "
+            f"To list the updates, run '{downgrade_offer.command(machine.named)}'. "
+            f"To look for another cause, run 'nanny-ops investigate {machine.named}'."
+        )
     return downgrade_search.Scope(found.tried, left_out)
 
 
@@ -110,19 +114,21 @@ def _preferred(tx: Tx, machine: Machine, candidates: Sequence[DowngradeChoice]) 
 
 
 def warnings(machine: Machine, search: SearchProgress, candidates: Sequence[DowngradeChoice]) -> list[str]:
-    """Return the risks of a search, and the updates that it leaves out."""
+    """Return the risks of a search, and the updates that it skips."""
     found = []
     if fixes := [one.source for one in candidates if one.security]:
         found.append(f"The search temporarily removes these security updates: {texts.names(fixes)}.")
     exploited = [f"{cve} (exploited)" for one in candidates for cve in one.exploited]
     if cves := [*exploited, *(cve for one in candidates for cve in one.cves if cve not in one.exploited)]:
-        found.append(f"That reopens {first_of(list(dict.fromkeys(cves)), NAMED_CVES)}.")
+        found.append(
+            f"During the search, these vulnerabilities are open again: {first_of(list(dict.fromkeys(cves)), NAMED_CVES)}."
+        )
     if unrated := [one.source for one in candidates if one.security is None]:
         found.append(f"These updates may be security updates; their repository does not say: {texts.names(unrated)}.")
     if vendors := [one.source for one in candidates if one.is_vendor_release and not is_image(one.source)]:
         found.append(f"{texts.names(vendors)} may have migrated data, which the older version may misread or damage.")
     found += downgrade_images.warnings(machine, candidates)
-    return [*found, texts.left_out(search.left_out)] if search.left_out else found
+    return [*found, *texts.skipped_in_plan(search.left_out)]
 
 
 def max_tests(search: SearchProgress) -> int:
@@ -147,8 +153,9 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
         "The failure will return for some minutes during the search.",
         f"Each step restarts the services that use the changed packages{known}.",
         "Protected services, such as D-Bus and Docker's engine, are not restarted.",
-        "Nothing is rolled back, so all data is kept.",
-        f"At the end, only the faulty update and the updates that need it stay downgraded. {ending.HELD}",
+        "Nothing is rolled back, so no data is discarded.",
+        "At the end, only the faulty update and the updates that need it stay downgraded.",
+        "The faulty version is held until a newer version is available.",
         "If the search finds no faulty update, or if you cancel it, all updates are installed again.",
     ]
     if any(is_image(one.source) for one in search.candidates):
@@ -167,5 +174,5 @@ def _test(tx: Tx, machine: Machine, spec: DowngradeSpec) -> str:
     return (
         f"The test is the reported failure: {next(iter(failures.reported(tx, machine).values()), '')} "
         f"If nanny-ops cannot repeat it, each step waits up to {failures.PATIENCE // _MINUTE} minutes for a client "
-        "or a job. Use the failing function meanwhile, or supply a test with --probe, --run or --ask."
+        "or a job. Repeat the action that failed meanwhile, or supply a test with --probe, --run or --ask."
     )

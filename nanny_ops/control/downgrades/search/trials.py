@@ -67,7 +67,7 @@ class Trials:
             return True
         problem = symptoms.unread_probe(run.tx, check, progress.symptoms)
         if check.outcome not in (*GOOD, Outcome.PARTIAL):
-            problem, states = f"the check did not finish. {check.reason}".strip(), dict.fromkeys(states, "unknown")
+            problem, states = f"the test did not finish. {check.reason}".strip(), dict.fromkeys(states, "unknown")
         can_wait = not problem and run.now < search.testing_since + failures.PATIENCE
         is_first = all(one.result == "unclear" for one in search.steps)
         result, keys = (failures.first_result if is_first else failures.later_result)(states, can_wait=can_wait)

@@ -1,0 +1,194 @@
+"""Each end of a search, as a record."""
+
+from collections.abc import Collection, Sequence
+from datetime import timedelta
+
+from nanny_ops.control.downgrades import facts
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.progress import Progress, SearchProgress
+from nanny_ops.control.downgrades.search import texts
+from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, downgrade_search
+from nanny_ops.protocol import result_record
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.text.plural import counted, first_of
+
+_SEARCH = "search for the faulty update"
+_NO_RESULT = f"{_SEARCH} had no reliable result"
+_OWN_TESTS = "--probe URL, --run COMMAND or --ask"
+NOT_FAILING = result_record.of(
+    f"{_SEARCH} not needed; the test shows no failure", status="the test passes with all updates installed"
+)
+NOT_RETURNED = result_record.of(
+    "failure stopped during the search; no faulty update found",
+    status="the test passes with all updates installed",
+    cause="unknown; a restart may have fixed the failure, or the failure occurs only at times",
+    action="if the failure returns, start the search again",
+)
+
+
+def found(machine: Machine, progress: Progress, search: SearchProgress) -> ResultRecord:
+    """Return the result of a search that found the faulty update."""
+    faulty = [one for one in progress.downgraded if one.source in search.faulty]
+    dependent = texts.names(one.source for one in progress.downgraded if one.source not in search.faulty)
+    noun, others = "update" if len(search.faulty) == 1 else "updates", len(progress.cleared)
+    record = result_record.of(
+        f"faulty {noun} {facts.sources(faulty)} found and downgraded; the failure is fixed",
+        status="the test passes now",
+        failure=_failures(progress, "before the search: "),
+        cause=f"{facts.versions(faulty)} (confirmed by {counted(len(search.steps), 'test')})",
+        installed=f"{counted(others, 'other update is', 'other updates are')} installed again" if others else "",
+        note=[dependent and f"downgraded only because of dependencies: {dependent}", facts.DATA_KEPT],
+    )
+    return result_record.merged(
+        record,
+        facts.of_downgraded(progress, progress.downgraded),
+        facts.of_restarts(machine, progress),
+        facts.of_earlier_downgrades(machine, progress),
+        _skipped(search),
+    )
+
+
+def without_cause(
+    progress: Progress, search: SearchProgress, why: ResultRecord, named: str, *, is_excluded: bool
+) -> ResultRecord:
+    """Return the result of a search that found no faulty update, with the packages that the target has now."""
+    prefix = "" if progress.symptom == "stays" else "before the search: "
+    record = result_record.merged(
+        result_record.of(failure=_failures(progress, prefix)),
+        why,
+        facts.of_downgraded(progress, progress.guilty),  # only a search of 0.8.0 has these
+        _skipped(search),
+    )
+    if progress.on_trial:
+        return _still_downgraded(record, progress, search, named, is_excluded=is_excluded)
+    if not progress.has_changed:
+        return record.adding(note=facts.UNCHANGED)
+    again = f"all {'other ' if progress.guilty else ''}updates that the search downgraded are installed again"
+    return record.adding(installed=again, note=facts.DATA_KEPT)
+
+
+def not_fixed(machine: Machine, search: SearchProgress, sources: Sequence[str]) -> ResultRecord:
+    """Return the finding that the failure has another cause."""
+    return result_record.of(
+        f"failure continues; the {'tested' if search.left_out else 'recent'} updates are not the cause",
+        status="the test fails with and without the updates",
+        cause=f"unknown; downgrading {texts.names(sources)} did not fix the failure",
+        action=f"to look for another cause, run 'nanny-ops investigate {machine.named}'",
+    )
+
+
+def not_in_effect(machine: Machine, sources: Sequence[str], services: Sequence[str]) -> ResultRecord:
+    """Return the finding of a test in which some services kept running the newer version."""
+    running = first_of(services, downgrade_effect.NAMED)
+    return result_record.of(
+        f"failure continues; the search could not test {texts.names(sources)}",
+        status="the test also failed with the updates downgraded",
+        cause=f"unknown; {running} kept running the newer version, because a search does not restart such services",
+        action=_by_name(machine, sources),
+    )
+
+
+def unreliable(machine: Machine) -> ResultRecord:
+    """Return the finding that the tests contradict each other."""
+    return result_record.of(
+        _NO_RESULT,
+        status="the failure is not fixed",
+        cause="unknown; the test results contradict each other, or more than two updates are faulty",
+        action=f"run '{_search(machine)}' again with a test that fails every time: add {_OWN_TESTS}",
+    )
+
+
+def undecided(machine: Machine, search: SearchProgress, sources: Collection[str]) -> ResultRecord:
+    """Return why the search could not finish, and the updates to which it narrowed the failure."""
+    notes = ["apt refused some steps, so the search could not test each update separately"] if search.refused else []
+    if any(one.result == "unclear" for one in search.steps):
+        notes.append(f"the test gave no clear result{f': {search.why_unclear}' if search.why_unclear else ''}")
+    record = result_record.of(_NO_RESULT, status="the failure is not fixed", note=notes)
+    if not sources:
+        return record.adding(
+            cause="unknown", action=f"run '{_search(machine)}' again with your own test: add {_OWN_TESTS}"
+        )
+    return record.adding(
+        cause=f"suspected, not confirmed: {texts.names(sorted(sources))}", action=_by_name(machine, sources)
+    )
+
+
+def cancelled(machine: Machine) -> ResultRecord:
+    """Return the end after a cancellation."""
+    return _aborted("it was cancelled", _again(machine)).replacing(f"{_SEARCH} cancelled")
+
+
+def unanswered(machine: Machine) -> ResultRecord:
+    """Return the end after a question expired."""
+    return _aborted("nobody answered its question in time", _again(machine, "--ask"))
+
+
+def overdue(machine: Machine, limit: timedelta) -> ResultRecord:
+    """Return the end after the deadline."""
+    why = f"it did not finish within {counted(limit // timedelta(hours=1), 'hour')}"
+    return _aborted(why, f"run '{_search(machine)}' again with a faster test, such as --probe")
+
+
+def disturbed(machine: Machine) -> ResultRecord:
+    """Return the end after another task or a person changed a candidate."""
+    why = f"another task or a user changed the packages of {machine.name}, which invalidated the tests"
+    return _aborted(why, _again(machine))
+
+
+def upgraded(machine: Machine) -> ResultRecord:
+    """Return the end of a search that an earlier release started."""
+    return _aborted("the control plane was upgraded", _again(machine))
+
+
+def failed(failure: ResultRecord) -> ResultRecord:
+    """Return the end after a step failed or was refused."""
+    return failure.replacing(f"{_SEARCH} failed", status="the search stopped before it found the cause")
+
+
+def _aborted(why: str, action: str) -> ResultRecord:
+    return result_record.of(
+        f"{_SEARCH} aborted", status=f"the search stopped without a result, because {why}", action=action
+    )
+
+
+def _still_downgraded(
+    record: ResultRecord, progress: Progress, search: SearchProgress, named: str, *, is_excluded: bool
+) -> ResultRecord:
+    sources = list(dict.fromkeys(one.source for one in progress.on_trial))
+    state = "possibly still downgraded" if search.is_uncertain else "still downgraded"
+    command = downgrade_offer.reinstall_command(named, progress.on_trial, is_excluded=is_excluded)
+    left = result_record.of(
+        f"{record.headline}; {counted(len(sources), 'update')} {state}",
+        downgraded=f"{state}: {', '.join(sources)}",
+        pending=facts.of_downgraded(progress, progress.on_trial).values("pending"),
+        action=f"to install these updates again, run '{command}'",
+    )
+    return result_record.merged(left, record, search.restore_failure).adding(note=facts.DATA_KEPT)
+
+
+def _failures(progress: Progress, prefix: str) -> list[str]:
+    return facts.failures(progress, progress.symptoms, prefix)
+
+
+def _skipped(search: SearchProgress) -> ResultRecord:
+    notes = [f"not tested: {texts.skipped(search.left_out)}"] if search.left_out else []
+    if downgrade_search.VENDOR in search.left_out.values() and not search.faulty:
+        notes.append("--allow-vendor includes the updates that may have migrated data")
+    return result_record.of(note=notes)
+
+
+def _by_name(machine: Machine, sources: Collection[str]) -> str:
+    plain = sorted(filter(downgrade_offer.is_plain_name, sources))
+    return f"to test {texts.names(plain)} yourself, run '{_command(machine, *plain)}'" if plain else ""
+
+
+def _again(machine: Machine, *options: str) -> str:
+    return f"to start the search again, run '{_search(machine, *options)}'"
+
+
+def _search(machine: Machine, *options: str) -> str:
+    return _command(machine, "--search", *options)
+
+
+def _command(machine: Machine, *words: str) -> str:
+    return downgrade_offer.command(machine.named, *words, *(["--ignore-exclusion"] if machine.is_excluded else []))
