@@ -1,15 +1,13 @@
 """The condition in which patches have left a guest or a host, and the story of its failure."""
 
-from dataclasses import dataclass, field
-from typing import Literal
+from dataclasses import dataclass, field, replace
+from typing import Literal, Unpack
 
-from nanny_ops.protocol import result_record
-from nanny_ops.protocol.image_name import short
-from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol import held_text, record_text
+from nanny_ops.protocol.result_record import LABELS, Facts, FieldName, ResultRecord
 from nanny_ops.protocol.search import HeldVersion
-from nanny_ops.protocol.text.plural import first_of
-from nanny_ops.protocol.updater import spelled_out
-from nanny_ops.protocol.verdict import NAMED, Breakage
+from nanny_ops.protocol.text import phrases
+from nanny_ops.protocol.verdict import MAIN_FIELDS, Breakage, cause_text
 
 #: ``works``: no patch has left it broken, whether it runs or not. ``needs_repair``: it has lost a function.
 #: ``given_up``: it works, but schedules leave it out, since each patch was rolled back. ``unknown``: no check has shown
@@ -18,10 +16,12 @@ ConditionState = Literal["works", "needs_repair", "given_up", "unknown", "regres
 WORDS: dict[ConditionState, str] = {
     "works": "no known fault",
     "needs_repair": "needs repair",
-    "given_up": "given up",
+    "given_up": "suspended after repeated failures",
     "unknown": "health unknown",
     "regressed": "has a regression",
 }
+#: The fields of a record that ``Story.notes`` holds.
+_IN_NOTES: tuple[FieldName, ...] = ("installed", "downgraded", "pending", "restarted", "safeguards", "note")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,11 +96,8 @@ class Story:
         """Return the record; the texts of an earlier release are sorted into its fields."""
         if self.record is not None:
             return self.record
-        source = f" ({self.log_source})" if self.log_source else ""
-        return result_record.of(
+        return self._evidence().adding(
             status=self.summary,
-            failure=self.symptom.splitlines(),
-            log=self.log_line and self.log_line + source,
             cause=self.cause,
             held=self.held_names(),
             data_loss=self.lost_data,
@@ -109,42 +106,72 @@ class Story:
             action=self.next_step,
         )
 
+    def with_record(self, record: ResultRecord) -> "Story":
+        """Return the story with a record, and with the released text fields derived from that record.
+
+        The symptom and the log line stay as the node reported them.
+        """
+        reported = self._evidence().values("failure")
+        failures = [one for one in record.values("failure") if one not in reported]
+        return replace(
+            self,
+            record=record,
+            summary=phrases.sentences([*record.values("status"), *failures]) or phrases.sentence(record.headline),
+            cause=cause_text(record),
+            lost_data=phrases.sentences(record.values("data_loss")),
+            notes=[_as_note(name, value) for name in _IN_NOTES for value in record.values(name)],
+            outlook=phrases.sentences(record.values("planned")),
+            next_step=phrases.sentences(record.values("action")),
+        )
+
+    def adding(self, **facts: Unpack[Facts]) -> "Story":
+        """Return the story with further values in its record."""
+        return self.with_record(self.as_record().adding(**facts))
+
+    def replacing(self, headline: str | None = None, **facts: Unpack[Facts]) -> "Story":
+        """Return the story with another headline, or with other values in the given fields of its record."""
+        return self.with_record(self.as_record().replacing(headline, **facts))
+
+    def heading(self, condition: Condition) -> str:
+        """Return the words above the story: the health status, or the rollback of a guest that works again."""
+        if condition.needs_attention or condition.has_failure or not self.lost_data:
+            return condition.words
+        return self.as_record().headline or "rolled back"
+
     def gist(self) -> str:
         """Return one sentence for a list: the symptom while that lasts, and else the summary."""
         if self.symptom and not self.is_restored:
             return self.symptom
         return self.summary or self.cause
 
-    def evidence(self) -> list[str]:
-        """Return the lines of the symptom and of the log."""
-        parts = Breakage(what=self.symptom, subject=self.log_source, line=self.log_line).lines()
-        lines = [line for part in parts for line in part.split("\n")]
-        if lines and self.is_restored:
-            return [f"Before the rollback: {lines[0]}", *lines[1:]]
-        return lines
-
     def held_names(self) -> str:
         """Return the first few held versions, and the number of the others."""
-        return first_of([f"{spelled_out(one.name)} {short(one.version)}" for one in self.held], NAMED)
-
-    def headlines(self) -> list[str]:
-        """Return the lines that no short message may cut."""
-        held = f"Later patches hold back {self.held_names()}." if self.held else ""
-        lines = [self.summary, *self.evidence(), self.cause, self.lost_data, held, self.outlook]
-        return [line for line in lines if line]
-
-    def facts(self) -> list[str]:
-        """Return all lines but the next step."""
-        return [*self.headlines(), *self.notes]
-
-    def main_facts(self) -> list[str]:
-        """Return the facts for an overview: of a brief story only the summary, and the symptom that it is about."""
-        if not self.is_brief:
-            return self.facts()
-        if not self.symptom or self.is_restored:
-            return [self.summary]
-        return [f"Symptom: {self.symptom.splitlines()[0]}", self.summary]
+        return held_text.describe((one.name, one.version) for one in self.held)
 
     def lines(self) -> list[str]:
-        """Return the whole story, which ends with the next step."""
-        return [*self.facts(), self.next_step] if self.next_step else self.facts()
+        """Return the record as labelled lines. This and the next four methods are kept for released programs."""
+        return record_text.labelled(self.as_record())
+
+    def facts(self) -> list[str]:
+        """Return the labelled lines without Action."""
+        return record_text.labelled(self.as_record().replacing(action=None))
+
+    def headlines(self) -> list[str]:
+        """Return the labelled lines of the main fields."""
+        return record_text.labelled(self.as_record().only(*MAIN_FIELDS, "planned"))
+
+    def main_facts(self) -> list[str]:
+        """Return the labelled lines for an overview."""
+        return record_text.labelled(self.as_record().only("status", "failure")) if self.is_brief else self.facts()
+
+    def evidence(self) -> list[str]:
+        """Return the labelled lines of Failure and Log."""
+        return record_text.labelled(self.as_record().only("failure", "log"))
+
+    def _evidence(self) -> ResultRecord:
+        reported = Breakage(what=self.symptom, subject=self.log_source, line=self.log_line)
+        return reported.record(is_restored=self.is_restored)
+
+
+def _as_note(name: FieldName, value: str) -> str:
+    return phrases.sentence(value if name == "note" else f"{LABELS[name]}: {value}")

@@ -14,17 +14,17 @@ MAX_DOWNTIME_MINUTES = 60
 #: Why the tries of a run have ended, with the sentence for each code.
 STOPS = {
     "done": "",
-    "window": "The window had no time left.",
-    "rollbacks": "A further try could have cost more rollbacks than a run allows.",
-    "downtime": "Its failed tries have used up the time that a run allows.",
-    "tries": "It has had all the tries that a run allows.",
-    "intake": "A rollback may cost it data, so it gets no try that is likely to fail.",
-    "other_snapshots": "Another tool's ZFS snapshots may block a rollback, so it gets no try that is likely to fail.",
-    "given_up": "The search has cost too many rollbacks, and has ended.",
-    "no_snapshot": "A further try could not be rolled back.",
-    "no_clone": "Clones have not found the cause, and its terms allow no try on the guest.",
-    "stopped": "Its rollout was stopped.",
-    "obstacle": "A further try was not possible.",
+    "window": "The search stopped because the maintenance window had no time left.",
+    "rollbacks": "The search stopped because another test installation could exceed the limit of rollbacks per run.",
+    "downtime": "The search stopped at the limit of downtime per run.",
+    "tries": "The search stopped at the limit of test installations per run.",
+    "intake": "The search stopped because the guest receives data that another rollback could discard.",
+    "other_snapshots": "The search stopped because the ZFS snapshots of another tool could block a rollback.",
+    "given_up": "The search was abandoned after too many rollbacks.",
+    "no_snapshot": "The search stopped because another test installation could not be rolled back.",
+    "no_clone": "Tests on clones did not find the cause, and the settings allow no test installation on the guest.",
+    "stopped": "The search stopped because the rollout was stopped.",
+    "obstacle": "The search stopped because no further test installation was possible.",
 }
 
 
@@ -42,6 +42,8 @@ class Try:
     seconds: int = 0
     #: From its snapshot to its rollback; null without a rollback, or if that time is unknown.
     discarded_seconds: int | None = None
+    #: The time of that snapshot in UTC; null if unknown, and before 0.9.0.
+    discarded_from: str | None = None
 
     @property
     def is_rolled_back(self) -> bool:
@@ -71,6 +73,9 @@ class SearchRecord:
     symptom: list[str] = field(default_factory=list)
     #: The snapshot that leads back to the packages from before the run; empty if nothing was installed.
     snapshot: str = ""
+    #: The log line that explains the symptom, and its service or file. Before 0.9.0, ``symptom`` included that line.
+    log_line: str = ""
+    log_source: str = ""
 
     @property
     def is_search(self) -> bool:

@@ -1,18 +1,19 @@
-"""The verdict on a patched target: a level, and reasons whose codes have their level, sentence and remedy here."""
+"""The health result of a patched target: a level, and reasons whose codes have their level and their texts here."""
 
+import re
 import shlex
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Literal, NamedTuple, get_args
+from typing import Literal, NamedTuple, cast, get_args
 
-from nanny_ops.protocol.image_name import short
+from nanny_ops.protocol import data_loss, held_text, record_text, result_record, search_result
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.pve import pending_changes
+from nanny_ops.protocol.result_record import Facts, FieldName, ResultRecord
 from nanny_ops.protocol.search import SearchRecord
-from nanny_ops.protocol.text.duration import in_words
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.plural import first_of
-from nanny_ops.protocol.updater import spelled_out
 
 Level = Literal["degraded", "unknown", "failed", "warning", "pending", "success", "skipped"]
 #: ``outcome``: only a patch that ends badly stops the work. ``verdict``: so does a degraded or unknown target.
@@ -22,13 +23,13 @@ Tone = Literal["ok", "warn", "bad", "plain"]
 #: The worst first.
 LEVELS: tuple[Level, ...] = get_args(Level)
 MEANINGS: dict[Level, str] = {
-    "degraded": "It works less well than before, or needs repair.",
-    "unknown": "Its state is not known.",
-    "failed": "It is not patched, or only in part.",
-    "warning": "No harm is known, and something remains to do.",
-    "pending": "A step is still to come.",
-    "success": "Everything that was asked for is done.",
-    "skipped": "It was left out on purpose.",
+    "degraded": "The guest or host works less well than before the patch, or needs repair.",
+    "unknown": "The health of the guest or host is unknown.",
+    "failed": "Some or all of the updates were not installed.",
+    "warning": "No failure is known, but something remains to be done.",
+    "pending": "A step has not finished yet.",
+    "success": "All requested work was done.",
+    "skipped": "The guest or host was skipped on purpose.",
 }
 TONES: dict[Level, Tone] = {
     "degraded": "bad",
@@ -44,324 +45,442 @@ DOWN: frozenset[Level] = frozenset({"degraded", "unknown"})
 PASSED: frozenset[Level] = frozenset({"success", "warning"})
 #: Reasons that tell the way back of a guest that stays broken.
 WAY_BACK = ("state_outside", "serves_storage", "restorable")
-#: Services and packages that a sentence names.
-NAMED = 5
+#: How many services or packages a value lists.
+NAMED = held_text.NAMED
 
 
 class Code(NamedTuple):
-    """A code of a reason. ``words`` follow a number of targets; a remedy may have GUEST, ORDER and PACKAGES."""
+    """The texts for the code of a reason."""
 
     level: Level
+    #: They follow a number of targets, or the name of one target.
     words: str
-    sentence: str
-    remedy: str = ""
-    #: What its remedy sends the admin to, where that may be of no use: a guest may lack a snapshot.
+    #: The field of a result record that shows the fact.
+    field: FieldName
+    fact: str
+    #: They may have the placeholders GUEST, ORDER and PACKAGES.
+    actions: tuple[str, ...] = ()
+    #: What its actions refer the admin to, where that may be of no use: a guest may lack a snapshot.
     advises: Literal["", "rollback", "order"] = ""
+
+    @property
+    def sentence(self) -> str:
+        """Return its fact as a sentence."""
+        return phrases.sentence(self.fact)
+
+    @property
+    def remedy(self) -> str:
+        """Return its actions as sentences."""
+        return phrases.sentences(self.actions)
+
+
+def _code(
+    level: Level,
+    words: str,
+    name: FieldName,
+    fact: str,
+    *actions: str,
+    advises: Literal["", "rollback", "order"] = "",
+) -> Code:
+    return Code(level, words, name, fact, actions, advises)
+
+
+def _as_value(sentence: str) -> str:
+    """Return a sentence of this project, which begins with no name, as a value."""
+    return sentence[:1].lower() + sentence[1:].removesuffix(".")
 
 
 _ROLL_BACK = "`nanny-ops snapshot rollback GUEST`"
+_OR_ROLL_BACK = f"or roll back with {_ROLL_BACK}"
 _SHOW = "`nanny-ops patch show ORDER`"
+_WHY_SKIPPED = f"run {_SHOW} to see why each update was skipped"
+_FIX_OR_WAIT = "fix the cause and patch again, or wait for a newer version; `nanny-ops hold list` shows what is held"
 _OUTCOME_LEVELS: dict[Outcome, Level] = {
-    **dict.fromkeys((Outcome.UNHEALTHY, Outcome.ROLLBACK_FAILED, Outcome.QUARANTINED), "degraded"),
-    Outcome.NOT_REBOOTED: "degraded",
+    **dict.fromkeys((Outcome.QUARANTINED, Outcome.NOT_REBOOTED), "degraded"),
     **dict.fromkeys((Outcome.UNKNOWN, Outcome.TARGET_LOST, Outcome.TIMED_OUT), "unknown"),
 }
 _OUTCOME_WORDS = {
-    Outcome.ROLLED_BACK: "rolled back",
-    Outcome.ROLLBACK_FAILED: "not healthy after a rollback",
-    Outcome.UNHEALTHY: "not healthy",
     Outcome.REFUSED: "refused",
-    Outcome.EARLIER_FAILURE: "left out",
-    Outcome.REHEARSAL_FAILED: "stopped by a rehearsal",
+    Outcome.EARLIER_FAILURE: "skipped after an earlier failure",
     Outcome.NOT_REHEARSED: "not rehearsed",
     Outcome.PARTIAL: "partly done",
     Outcome.CANCELLED: "cancelled",
 }
 #: An outcome outside ``GOOD`` is a code of the same name.
 _OF_OUTCOMES = {
-    outcome.value: Code(
-        _OUTCOME_LEVELS.get(outcome, "failed"), _OUTCOME_WORDS.get(outcome, "failed"), outcome.meaning, outcome.remedy
+    outcome.value: _code(
+        _OUTCOME_LEVELS.get(outcome, "failed"),
+        _OUTCOME_WORDS.get(outcome, "failed"),
+        "status",
+        _as_value(outcome.meaning),
+        _as_value(outcome.remedy),
     )
     for outcome in Outcome
     if outcome not in GOOD
 }
-_PREPARE = "Put a script that repairs this into the guest's /etc/nanny-ops/repairs.d"
+_PREPARE = "Put a script that fixes the failure into /etc/nanny-ops/repairs.d in the guest"
 #: The remedies of a release upgrade, where those of a patch name a step or an option that it does not have.
 UPGRADE_REMEDIES: dict[str, str] = {
-    Outcome.ROLLED_BACK: f"{_PREPARE}, and try it with `nanny-ops release-upgrade run GUEST --rehearse`. "
+    Outcome.ROLLED_BACK: f"{_PREPARE}, and test the script with `nanny-ops release-upgrade run GUEST --rehearse`. "
     "Or upgrade with `--wait-for-repair 4h`, and repair the guest by hand.",
     Outcome.REHEARSAL_FAILED: f"{_PREPARE}, and rehearse again.",
-    Outcome.NOT_REBOOTED: "Fix what the reason names, and reboot the guest with `nanny-ops reboot GUEST`.",
-    Outcome.UNHEALTHY: f"Repair it, or go back with {_ROLL_BACK}.",
+    Outcome.NOT_REBOOTED: "Fix the cause, and reboot the guest with `nanny-ops reboot GUEST`.",
+    Outcome.UNHEALTHY: f"Repair the guest, or roll back with {_ROLL_BACK}.",
     Outcome.QUARANTINED: "Run `nanny-ops patch GUEST --repair`, and upgrade again.",
-    Outcome.UNPROTECTED: "Fix what the reason names, or upgrade with `--override no-snapshot`.",
+    Outcome.UNPROTECTED: "Fix the cause, or upgrade with `--override no-snapshot`.",
     Outcome.TARGET_STOPPED: "Start the guest.",
 }
 CODES: dict[str, Code] = _OF_OUTCOMES | {
-    "rollback_failed": _OF_OUTCOMES["rollback_failed"]._replace(sentence="It is not healthy: its rollback failed."),
-    "rolled_back": _OF_OUTCOMES["rolled_back"]._replace(sentence="It was rolled back."),
-    "unhealthy": _OF_OUTCOMES["unhealthy"]._replace(sentence="It is not healthy since its patch."),
-    "service_lost": Code(
+    "rollback_failed": _code(
         "degraded",
-        "lost a service",
-        "It has lost a service since its patch.",
-        f"Unless that is intended, repair it, or go back with {_ROLL_BACK}.",
-        "rollback",
+        "unhealthy after a rollback",
+        "status",
+        "needs repair: the rollback did not restore a healthy state",
+        "repair the guest now",
     ),
-    "check_worse": Code(
+    "rolled_back": _code(
+        "failed", "rolled back", "status", "restored to the snapshot from before the patch", _FIX_OR_WAIT
+    ),
+    "rehearsal_failed": _code(
+        "failed",
+        "stopped by a failed rehearsal",
+        "status",
+        "unchanged: the updates broke a clone, and were not installed on the guest",
+        _FIX_OR_WAIT,
+    ),
+    "unhealthy": _code(
         "degraded",
-        "with a worse check",
-        "One of its own checks is worse than before its patch.",
-        f"Repair what the check names, or go back with {_ROLL_BACK}.",
-        "rollback",
+        "unhealthy after the patch",
+        "status",
+        "needs repair: the health check failed after the patch",
+        "repair the failed service",
     ),
-    "would_not_start": Code(
+    "service_lost": _code(
         "degraded",
-        "would lose a service at the next start",
-        "It would lose a service at its next start.",
-        f"Repair it before its next reboot, or go back with {_ROLL_BACK}.",
-        "rollback",
+        "degraded by a failed service",
+        "status",
+        "needs repair: a service failed after the patch",
+        "repair the service, unless the change is intended",
+        _OR_ROLL_BACK,
+        advises="rollback",
     ),
-    "failed_later": Code(
+    "check_worse": _code(
         "degraded",
-        "failed later",
-        "It was healthy after its patch, and has lost a service since.",
-        f"Repair it, or go back with {_ROLL_BACK}, which first says what would be lost.",
-        "rollback",
+        "failing a custom check",
+        "status",
+        "needs repair: a custom check has a worse result than before the patch",
+        "fix the problem that the custom check reports",
+        _OR_ROLL_BACK,
+        advises="rollback",
     ),
-    "down_after_patch": Code(
+    "would_not_start": _code(
         "degraded",
-        "failed after the patch",
-        "It did not pass the check after its patch.",
-        f"Start or repair it, or go back with {_ROLL_BACK}.",
-        "rollback",
+        "unable to restart a service",
+        "status",
+        "needs repair: a service will fail at its next start",
+        "repair the service before the next reboot",
+        _OR_ROLL_BACK,
+        advises="rollback",
     ),
-    "wrong_kernel": Code(
+    "failed_later": _code(
         "degraded",
-        "with the wrong kernel",
-        "It does not start its newest kernel.",
-        "Correct its boot loader, or pin the kernel that runs.",
+        "failed a later health check",
+        "status",
+        "needs repair: the health check passed after the patch, but a service failed later",
+        "repair the service",
+        f"{_OR_ROLL_BACK}, which first shows what will be discarded",
+        advises="rollback",
     ),
-    "health_unknown": Code(
+    "down_after_patch": _code(
+        "degraded",
+        "failed the health check",
+        "status",
+        "needs repair: the health check failed after the patch",
+        "start or repair the system",
+        _OR_ROLL_BACK,
+        advises="rollback",
+    ),
+    "wrong_kernel": _code(
+        "degraded",
+        "running the wrong kernel",
+        "status",
+        "the newest installed kernel does not boot",
+        "correct the boot loader, or pin the running kernel",
+    ),
+    "health_unknown": _code(
         "unknown",
-        "with health unknown",
-        "Whether it is as healthy as before its patch is not known.",
-        f"Check its services. Its snapshot is kept for {_ROLL_BACK}.",
-        "rollback",
+        "missing a health check result",
+        "failure",
+        "the health check could not run",
+        "check the services",
+        f"if a service is broken, roll back with {_ROLL_BACK}",
+        advises="rollback",
     ),
-    "moved": Code("failed", "moved", "It was not on the node that got its order, and is unchanged.", "Order again."),
-    "interrupted": Code(
+    "moved": _code(
+        "failed",
+        "moved to another node",
+        "status",
+        "unchanged: the guest was not on the node that received the task",
+        "start the task again",
+    ),
+    "interrupted": _code(
         "unknown",
         "interrupted",
-        "Its order was interrupted after it had begun.",
-        "Check the target, and order again.",
+        "status",
+        "unknown: the task was interrupted after it started",
+        "check the system, and start the task again",
     ),
-    "no_protection": Code(
+    "no_protection": _code(
         "warning",
-        "unprotected",
-        "It was patched without a snapshot or backup.",
-        "It could not have been rolled back. Give it a storage with snapshots, or a backup.",
+        "patched without a snapshot",
+        "safeguards",
+        "no snapshot or backup was taken",
+        "to make rollbacks possible, move the guest to a storage with snapshots, or set up a backup",
     ),
-    "reboot_required": Code(
-        "warning", "waiting for a reboot", "It needs a reboot.", "Its updates take effect after a reboot."
+    "reboot_required": _code(
+        "warning", "waiting for a reboot", "pending", "a reboot is required", "reboot to activate the updates"
     ),
-    "next_boot": Code(
+    "next_boot": _code(
         "warning",
-        "not ready for a reboot",
-        "Its next boot is not safe.",
-        "Repair that before its next boot; nanny-ops does not reboot it until then.",
+        "not safe to reboot",
+        "note",
+        "the next boot may fail",
+        "fix the boot problem before the next reboot; nanny-ops does not reboot the system until then",
     ),
-    "kernel_withheld": Code(
+    "kernel_withheld": _code(
         "failed",
-        "left unpatched for its next boot",
-        "It was neither drained nor patched, since its next boot would not be safe.",
-        "Repair that, and order the maintenance again.",
+        "skipped because of a boot problem",
+        "status",
+        "neither drained nor patched, because the next boot may fail",
+        "fix the boot problem, and start the maintenance again",
     ),
-    "reboot_unknown": Code(
+    "reboot_unknown": _code(
         "warning",
-        "perhaps in need of a reboot",
-        "There was no reboot, since the system does not report whether it needs one.",
-        "Reboot by hand, or choose `--reboot always` or `--reboot never`.",
+        "possibly in need of a reboot",
+        "note",
+        "not rebooted, because the system does not report whether a reboot is required",
+        "reboot by hand, or choose `--reboot always` or `--reboot never`",
     ),
-    "restart_required": Code(
+    "restart_required": _code(
         "warning",
-        "waiting for a restart",
-        "Services still use replaced files after their restart.",
-        "Restart them, or reboot it.",
+        "waiting for a service restart",
+        "pending",
+        "services still use replaced files",
+        "restart these services, or reboot",
     ),
-    "security_updates_left": Code(
+    "security_updates_left": _code(
         "warning",
-        "with security updates left",
-        "Security updates were left.",
-        f"{_SHOW} says why each was left.",
-        "order",
+        "missing security updates",
+        "pending",
+        "security updates were skipped",
+        _WHY_SKIPPED,
+        advises="order",
     ),
-    "repository_missing": Code("warning", "without a repository", "Some of its updates cannot be found."),
-    "other_release": Code(
+    "repository_missing": _code("warning", "missing a repository", "note", "some updates cannot be found"),
+    "other_release": _code(
         "warning",
-        "with sources of another release",
-        "Its sources offer another release of its distribution, which a patch does not install.",
+        "using repositories of another release",
+        "note",
+        "the repositories offer another release of the distribution, which a patch does not install",
     ),
-    "left_for_node": Code("warning", "waiting for the node", "It has updates that would not work on its node."),
-    "replacement_left": Code(
+    "left_for_node": _code(
+        "warning", "waiting for a node update", "pending", "some updates would not work on this node"
+    ),
+    "replacement_left": _code(
         "warning",
-        "waiting for a removal",
-        "It has updates that would remove a package.",
-        "If you agree, run `nanny-ops patch GUEST --dist-upgrade --only PACKAGES`. Otherwise hold that update.",
+        "waiting for a package removal",
+        "pending",
+        "some updates would remove a package",
+        "to allow the removal, run `nanny-ops patch GUEST --dist-upgrade --only PACKAGES`; otherwise hold the update",
     ),
-    "updates_withheld": Code(
+    "updates_withheld": _code(
         "warning",
-        "with all updates withheld",
-        "It has updates, and none was installed.",
-        f"{_SHOW} says why each was left.",
-        "order",
+        "missing all updates",
+        "pending",
+        "all available updates were skipped",
+        _WHY_SKIPPED,
+        advises="order",
     ),
-    "images_left": Code(
+    "images_left": _code(
         "warning",
-        "with images left",
-        "Images were not updated.",
-        f"{_SHOW} says why each was left.",
-        "order",
+        "missing image updates",
+        "pending",
+        "images were not updated",
+        _WHY_SKIPPED,
+        advises="order",
     ),
-    "application_not_updated": Code(
+    "application_not_updated": _code(
         "warning",
-        "with an application left",
-        "An application was not updated.",
-        f"{_SHOW} says why.",
-        "order",
+        "missing an application update",
+        "pending",
+        "an application was not updated",
+        f"run {_SHOW} to see why the application was not updated",
+        advises="order",
     ),
-    "not_verified": Code(
+    "not_verified": _code(
         "warning",
         "not verified",
-        "No probe has shown that it is healthy after its patch.",
-        "Check it, and correct the probes that failed before the patch too.",
+        "safeguards",
+        "no probe confirmed that the system is healthy after the patch",
+        "check the services, and correct any probe that already failed before the patch",
     ),
-    "check_failing": Code(
+    "check_failing": _code(
         "warning",
-        "with a failing check",
-        "A check of its own proves nothing, since it was critical before the patch too.",
-        "Repair what the check names, or correct the check.",
+        "still failing a custom check",
+        "note",
+        "a custom check was already critical before the patch, so its result was ignored",
+        "fix the problem that the custom check reports, or correct the custom check",
     ),
-    "not_watched": Code(
+    "not_watched": _code(
         "warning",
-        "not watched",
-        "Its services came back, but were to be watched only after the reboot.",
-        "Check that they have stayed up.",
+        "not fully health-checked",
+        "safeguards",
+        "the services started, but the full health check was planned for after the reboot",
+        "check that the services are still running",
     ),
-    "client_unwell": Code(
+    "client_unwell": _code(
         "warning",
-        "with a failing client",
-        "A guest that uses it has not worked since its restart.",
-        "Restart or repair the application in that guest.",
+        "serving a failed client",
+        "failure",
+        "a client guest stopped working after the service was restarted",
+        "restart or repair the application in the client guest",
     ),
-    "client_unchecked": Code(
+    "client_unchecked": _code(
         "warning",
-        "with an unchecked client",
-        "A guest that uses it could not be checked after its restart.",
-        "Check that the application in that guest works.",
+        "serving an unchecked client",
+        "note",
+        "a client guest could not be checked after the service was restarted",
+        "check that the application in the client guest works",
     ),
-    "restarted_later": Code(
+    "restarted_later": _code(
         "warning",
-        "needed a later restart",
-        "It lost a function some time after its patch, and a restart has brought that back.",
-        "Check that it still serves, since the fault may return.",
+        "recovered by a service restart",
+        "restarted",
+        "a service failed some time after the patch, and a restart fixed the failure",
+        "check that the service still works, because the failure may recur",
     ),
-    "not_rechecked": Code(
+    "not_rechecked": _code(
         "warning",
         "not checked again",
-        "It was healthy after its patch, but could not be checked again before the report.",
-        "Check that it runs and serves.",
+        "safeguards",
+        "the health check passed after the patch, but could not be repeated before the report",
+        "check that the services are still running",
     ),
-    "downgraded": Code(
+    "downgraded": _code(
         "warning",
-        "with a downgraded update",
-        "Its patch broke it, and it could not be rolled back. A downgrade has repaired it, and has kept its data.",
+        "repaired by a downgrade",
+        "downgraded",
+        "a faulty update was downgraded because a rollback was not possible; all data was kept",
     ),
-    "rolled_back_first": Code("warning", "rolled back first", "Its first patch of this run was rolled back."),
-    "clone_broke_first": Code("warning", "first stopped by a rehearsal", "Its first patch of this run broke a clone."),
-    "repaired_first": Code("warning", "with a refused package", "Its first patch of this run stopped at a package."),
-    "search_resumed": Code("warning", "searched further", "This run went on with the search after an earlier failure."),
-    "loss_stays": Code(
+    "rolled_back_first": _code(
+        "warning", "retried after a rollback", "note", "the first patch of this run was rolled back"
+    ),
+    "clone_broke_first": _code(
+        "warning", "retried after a failed rehearsal", "note", "the first patch of this run broke a clone"
+    ),
+    "repaired_first": _code(
         "warning",
-        "with a loss that no update caused",
-        "It has lost a function that a rollback did not bring back, so its updates are not the cause of that loss.",
-        "Find the cause, and repair it.",
+        "retried after a failed installation",
+        "note",
+        "a package failed to install in the first patch of this run",
     ),
-    "state_outside": Code(
+    "search_resumed": _code(
+        "warning", "tested again after an earlier failure", "note", "this run continued the search for a faulty update"
+    ),
+    "loss_stays": _code(
         "warning",
-        "with data outside the snapshot",
-        "Its snapshot is kept.",
-        "Before you roll it back, restore that data from your own backup.",
+        "still failing after a rollback",
+        "status",
+        "the rollback did not fix the failure, so the updates are not the cause",
+        "find the cause, and repair the service",
     ),
-    "serves_storage": Code(
+    "state_outside": _code(
         "warning",
-        "with data of other guests",
-        "Its snapshot is kept.",
-        "Before you roll it back, stop the guests with disks on it, and save what others have stored there since.",
+        "storing data outside the snapshot",
+        "safeguards",
+        "the snapshot is kept",
+        "before a rollback, restore the data outside the snapshot from your own backup",
     ),
-    "restorable": Code("warning", "with a backup to restore", "It has a backup from before the patch."),
-    "lock_left": Code(
+    "serves_storage": _code(
         "warning",
-        "left locked",
-        "The failed removal of a snapshot has left the guest locked, so it can neither start nor be backed up.",
-        "Run the command that the reason names.",
+        "storing data of other guests",
+        "safeguards",
+        "the snapshot is kept",
+        "before a rollback, stop the guests with disks on this storage, and save the data stored since the snapshot",
     ),
-    "pending_discarded": Code(
+    "restorable": _code("warning", "restorable from a backup", "safeguards", "a backup was taken before the patch"),
+    "lock_left": _code(
         "warning",
-        "with pending changes discarded",
-        "The rollback has discarded its pending changes in Proxmox VE.",
-        "Make those changes again that you still want.",
+        "still locked",
+        "failure",
+        "a snapshot could not be deleted, so the guest is locked and cannot be started or backed up",
+        "unlock the guest with the command shown above",
     ),
-    "clone_left": Code(
+    "pending_discarded": _code(
         "warning",
-        "with a clone left",
-        "The clone of its rehearsal could not be removed.",
-        "Its node keeps trying. Fix what the reason names.",
+        "missing pending configuration changes",
+        "note",
+        "the rollback discarded the guest's pending configuration changes in Proxmox VE",
+        "repeat the configuration changes that you still need",
     ),
-    "upgrade_to_do": Code(
+    "clone_left": _code(
         "warning",
-        "with work left after the upgrade",
-        "Its release upgrade has left something to do.",
-        f"{_SHOW} says how.",
-        "order",
+        "waiting for the removal of a clone",
+        "note",
+        "the clone of the rehearsal could not be deleted",
+        "fix the cause; the node keeps trying to delete the clone",
     ),
-    "left_out": Code("warning", "left out", "It could not be patched.", "Fix what the reason names, or exclude it."),
-    "queued": Code("pending", "not started", "Its next step has not started."),
-    "running": Code("pending", "still running", "A step is running."),
-    "skipped": Code("skipped", "skipped", "It was skipped."),
+    "upgrade_to_do": _code(
+        "warning",
+        "in need of manual steps after the upgrade",
+        "pending",
+        "the release upgrade needs manual steps",
+        f"run {_SHOW} to see the steps",
+        advises="order",
+    ),
+    "left_out": _code(
+        "warning", "not patched", "status", "could not be patched", "fix the cause, or exclude the guest"
+    ),
+    "queued": _code("pending", "not started", "status", "the next step has not started"),
+    "running": _code("pending", "still running", "status", "a step is running"),
+    "skipped": _code("skipped", "skipped", "status", "skipped"),
 }
 #: Stands for a code or an outcome of a later release.
-_UNFAMILIAR = _OF_OUTCOMES["unknown"]._replace(sentence="This release does not know its result.", remedy="Check it.")
+_UNFAMILIAR = _code(
+    "unknown", "failed", "status", "this version of nanny-ops does not know the result", "check the system"
+)
 #: Codes whose detail would repeat what broke, among much else.
 _TOLD_BY_BREAKAGE = frozenset(
     {"rehearsal_failed", "rolled_back", "unhealthy", "service_lost", "check_worse", "would_not_start", "failed_later"}
 )
 #: Codes of a target that has had tries after a failure.
 SEARCHED = ("rolled_back_first", "clone_broke_first", "repaired_first", "search_resumed", "loss_stays")
-#: Words with which a node begins a text for the middle of a sentence; any other may be a name, whose case must stay.
-_SMALL_WORDS = frozenset({"the", "page", "socket", "it", "its"})
-#: How sure it is that a package has broken a target, by the reason for the suspicion.
+#: The fields that a summary keeps.
+MAIN_FIELDS: tuple[FieldName, ...] = ("status", "failure", "log", "cause", "held", "data_loss")
+#: Codes of a guest that was rolled back.
+_AFTER_ROLLBACK = (Outcome.ROLLED_BACK, "rolled_back_first", "loss_stays")
+#: How certain it is that a package broke a target, by the reason for the suspicion.
 CERTAINTY = {
-    "installation": "certain: its installation failed",
-    "downgraded": "certain: its downgrade has ended the failure",
-    "named": "likely: the error names a part of it",
-    "updater": "possible: its updater has changed it",
-    "unit": "possible: it owns the failing service",
-    "logged": "possible: the log names one of its files near the error",
-    "configuration": "possible: it changed a file that the service reads",
-    "called": "possible: the failing job or service runs its program",
-    "module": "possible: the code of the service imports it",
-    "boot": "possible: it takes part in the start",
-    "network": "possible: it sets up the network",
-    "port": "possible: it serves a port that clients use",
-    "script": "possible: its installation restarts the service",
-    "runtime": "possible: it belongs to the language of the service",
-    "library": "possible: the service loads or needs it",
-    "dependency": "a guess: the service needs it indirectly",
-    "neighbour": "a guess: it belongs to another service there",
-    "updater_ran": "a guess: its updater has run, and left the same version",
-    "untested": "a guess: no healthy target has that version",
-    "elsewhere": "a guess: that version runs well elsewhere",
+    "installation": "confirmed: the installation failed",
+    "downgraded": "confirmed: a downgrade fixed the failure",
+    "named": "likely: the error message mentions a part of the package",
+    "updater": "possible: the application's updater changed the application",
+    "unit": "possible: the failed service belongs to the package",
+    "logged": "possible: the log mentions a file of the package near the error",
+    "configuration": "possible: the update changed a file that the service reads",
+    "called": "possible: the failed job or service runs a program of the package",
+    "module": "possible: the service imports a module of the package",
+    "boot": "possible: the package is used during boot",
+    "network": "possible: the package configures the network",
+    "port": "possible: the package serves a port that clients use",
+    "script": "possible: the installation restarts the service",
+    "runtime": "possible: the package belongs to the service's language runtime",
+    "library": "possible: the service loads or depends on the package",
+    "dependency": "a guess: the service depends on the package indirectly",
+    "neighbour": "a guess: the package belongs to another service on the same system",
+    "updater_ran": "a guess: the application's updater ran, but the version did not change",
+    "untested": "a guess: no healthy guest or host has this version",
+    "elsewhere": "a guess: this version works on other guests or hosts",
 }
 
 
@@ -375,15 +494,30 @@ class VerdictReason:
 
     @property
     def entry(self) -> Code:
-        """Return level, sentence and remedy of its code."""
+        """Return the level and the texts of its code."""
         return CODES.get(self.code, _UNFAMILIAR)
 
-    def describe(self) -> str:
-        """Return its sentence with the names that the detail lacks, and the detail."""
+    def record(self) -> ResultRecord:
+        """Return its fact in the proper field, with its detail and the names that the detail lacks."""
+        entry, detail = self.entry, phrases.value(self.detail)
         names = first_of([name for name in self.names if name not in self.detail], NAMED)
-        sentence = f"{self.entry.sentence.removesuffix('.')}: {names}." if names else self.entry.sentence
-        detail = _capitalized(self.detail)
-        return detail if sentence in detail else f"{sentence} {detail}".strip()
+        fact = f"{entry.fact} ({names})" if names else entry.fact
+        if entry.field == "status" and TONES[entry.level] != "plain":
+            is_new = detail.casefold() != entry.fact.casefold()
+            return result_record.of(entry.words, status=fact, failure=detail if is_new else None)
+        value = detail if entry.fact.casefold() in detail.casefold() else f"{fact}: {detail}" if detail else fact
+        return result_record.of(entry.words, **cast("Facts", {entry.field: value}))
+
+    def describe(self) -> str:
+        """Return its record as sentences."""
+        record = self.record()
+        if status := record.values("status"):
+            return " ".join([phrases.sentences(status), *map(_as_reported, record.values("failure"))])
+        return phrases.sentences(record.fields[0].values)
+
+
+def _as_reported(value: str) -> str:
+    return phrases.capitalized(value if value.endswith((".", "!", "?")) else f"{value}.")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -405,23 +539,41 @@ class Breakage:
     @property
     def symptom(self) -> str:
         """Return what broke, as the beginning of a line."""
-        return _capitalized(self.what)
+        return phrases.capitalized(self.what)
 
     @property
     def suspect(self) -> str:
-        """Return the sentence about the suspect; empty if there is none."""
-        if self.changes:
-            return f"Suspect: the pending changes that its reboot has applied ({pending_changes.listed(self.changes)})."
-        name = f"{spelled_out(self.package)} {short(self.version)}".strip()
-        certainty = CERTAINTY.get(self.why, "a guess")
-        alike = f" As likely: {first_of(self.alike, NAMED)}." if self.alike else ""
-        return f"Suspect: {name} ({certainty}).{alike}" if self.package else ""
+        """Return the cause as labelled text; empty if no update is suspected."""
+        return cause_text(self.record())
+
+    def record(self, *, is_restored: bool = False) -> ResultRecord:
+        """Return the fields Failure, Log and Cause; with ``is_restored``, a rollback ended the failure."""
+        when = "before the rollback: " if is_restored else ""
+        source = f" ({self.subject})" if self.subject else ""
+        return result_record.of(
+            failure=[when + phrases.value(line) for line in self.what.splitlines() if line.strip()],
+            log=None if self.line.rstrip(".") in self.what else self.line + source,
+            cause=self._causes(),
+        )
 
     def lines(self) -> list[str]:
-        """Return a line for each part that is known."""
-        is_told = self.line.rstrip(".") in self.what
-        said = "" if is_told else f'{self.subject} said: "{self.line}"'
-        return [text for text in (self.symptom, said, self.suspect) if text]
+        """Return its record as labelled lines."""
+        return record_text.labelled(self.record())
+
+    def _causes(self) -> list[str]:
+        if self.changes:
+            listed = pending_changes.listed(self.changes)
+            return [f"possibly the pending configuration changes that the reboot applied ({listed})"]
+        if not self.package:
+            return []
+        certainty = CERTAINTY.get(self.why, "a guess")
+        alike = [f"{first_of(self.alike, NAMED)} ({certainty.partition(':')[0]}, for the same reason)"]
+        return [f"{held_text.describe([(self.package, self.version)])} ({certainty})", *(alike if self.alike else ())]
+
+
+def cause_text(record: ResultRecord) -> str:
+    """Return the field Cause as one text with its label, for the released fields that hold a single string."""
+    return phrases.sentences(record_text.labelled(record.only("cause")))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -437,6 +589,8 @@ class TargetVerdict:
     discarded_seconds: int | None = None
     #: Of a rollout's target: its tries after a failure; null if it has had none.
     search: SearchRecord | None = None
+    #: The time of the snapshot in UTC, from which ``discarded_seconds`` count; null if unknown, and before 0.9.0.
+    discarded_from: str | None = None
 
     @property
     def tone(self) -> Tone:
@@ -484,45 +638,78 @@ class TargetVerdict:
         own: Level = self.level if self.level in LEVELS else "unknown"
         return LEVELS.index(own) <= LEVELS.index(level)
 
-    def summary(self) -> str:
-        """Return its worst reason, without a detail that would repeat what broke."""
-        if not self.reasons:
-            return ""
-        first = self.reasons[0]
-        if self.breakage and self.breakage.lines() and first.code in _TOLD_BY_BREAKAGE:
-            return first.entry.sentence
-        return first.describe()
+    def record(self) -> ResultRecord:
+        """Return its facts under a headline that states the worst; :meth:`actions` has the values of Action."""
+        breakage = (self.breakage or Breakage()).record(is_restored=self.is_restored)
+        record = result_record.merged(result_record.of(self._headline()), breakage)
+        for reason in self.reasons:
+            record = result_record.merged(record, self._of_reason(reason, record))
+        if self.level in DOWN and not any(
+            one.entry.field == "status" and one.entry.level in DOWN for one in self.reasons
+        ):
+            record = record.replacing(status=["health unknown", *record.values("status")])
+        if self.search is not None and self.search.is_search:
+            found = search_result.of(self.search)
+            if found.values("cause"):  # test installations are better evidence than the node's suspicion
+                record = record.replacing(cause=None)
+            record = result_record.merged(record, self._of_first_failure(self.search), found)
+        return record.replacing(data_loss=self.discarded())
 
-    def headlines(self) -> list[str]:
-        """Return what no summary may cut: its state, what broke, the decisive line, the suspect, and the lost time."""
-        if not self.reasons:
-            return []
-        lines = [self.summary(), *(self.breakage.lines() if self.breakage else ())]
-        if self.discarded_seconds is not None:
-            lines.append(self.lost_data())
-        return lines + [reason.describe() for reason in self.reasons[1:] if reason.code in WAY_BACK]
+    def discarded(self) -> list[str]:
+        """Return the values of Data loss; a guest that was rolled back has at least one."""
+        own = data_loss.periods(self.discarded_from, self.discarded_seconds)
+        if self.search is not None and self.search.rollbacks:
+            return list(dict.fromkeys([*search_result.discarded(self.search), *(one.describe() for one in own)]))
+        if self.discarded_seconds is not None or self.reason(*_AFTER_ROLLBACK):
+            return data_loss.describe(own, 1, self.discarded_seconds)
+        return [data_loss.UNCERTAIN] if self.reason(Outcome.ROLLBACK_FAILED) else []
 
-    def lost_data(self) -> str:
-        """Return the sentence about the data that a rollback has discarded; empty if that time is unknown."""
-        if self.discarded_seconds is None:
-            return ""
-        return f"Data written in the {in_words(self.discarded_seconds)} between the snapshot and the rollback is lost."
+    def actions(
+        self,
+        target: str,
+        order_id: str,
+        snapshot: str | None = None,
+        *,
+        is_shown: bool = False,
+        is_upgrade: bool = False,
+        guest: str = "",
+    ) -> list[str]:
+        """Return the values of Action for its reasons; ``target`` is ``host`` or a guest such as ``lxc:101``.
 
-    def lines(self) -> list[str]:
-        """Return the headlines, then each further reason."""
-        return [*self.headlines(), *self.further()]
-
-    def further(self) -> list[str]:
-        """Return a line for each reason but the first, without a detail that an earlier line has."""
-        told, lines = " ".join(self.headlines()).lower(), []
-        for reason in self.reasons[1:]:
-            if reason.code in WAY_BACK:
+        ``snapshot`` is that of its patch: empty if there is none, and None if unknown. Without it the advice names the
+        guest, which means its newest snapshot. With ``is_shown`` the reader looks at the order, and is not sent there.
+        ``guest`` stands in commands in place of the VMID.
+        """
+        lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
+        found, names_rollback = list[str](), False
+        for reason in self.reasons:
+            if reason.code == "no_protection" and target.startswith("host"):  # nanny-ops can protect only guests
                 continue
-            is_told = bool(reason.detail) and reason.detail.rstrip(".").lower() in told
-            is_told |= reason.code == Outcome.ROLLED_BACK and self.breakage is not None
-            lines.append(reason.entry.sentence if is_told else reason.describe())
-            told += lines[-1].lower()
-        return lines
+            actions = [one.replace("PACKAGES", shlex.quote(",".join(reason.names))) for one in reason.entry.actions]
+            advises = reason.entry.advises
+            if is_upgrade and actions and reason.code in UPGRADE_REMEDIES:
+                actions = [_as_value(UPGRADE_REMEDIES[reason.code])]
+                advises = "rollback" if reason.code == Outcome.UNHEALTHY else ""
+            names_rollback |= advises == "rollback"
+            if advises == "rollback" and self.reason("running"):  # the step may be that rollback, or the check after it
+                found.append("wait for the running step to finish, then run 'nanny-ops status'")
+            elif advises == "rollback" and lacks_snapshot:
+                found += [one for one in actions if _ROLL_BACK not in one] or ["check and repair the system"]
+            elif not (advises == "order" and is_shown):
+                found += actions
+        if self.may_go_back and snapshot and not (lacks_snapshot or names_rollback):
+            found.insert(1, _OR_ROLL_BACK)
+        elif self.may_go_back and self.reason("restorable"):
+            found.insert(1, "or restore the backup from before the patch")
+        guest = guest or target.partition(":")[2] or "HOST"
+        words = {
+            "rollback GUEST": f"rollback {snapshot or guest}",
+            "GUEST": guest,
+            "ORDER": order_id or "ORDER",
+            "`": "'",
+        }
+        placeholders = re.compile("|".join(words))
+        return [placeholders.sub(lambda match: words[match[0]], one) for one in dict.fromkeys(found)]
 
     def remedy(
         self,
@@ -534,40 +721,69 @@ class TargetVerdict:
         is_upgrade: bool = False,
         guest: str = "",
     ) -> str:
-        """Return what to do about its reasons; ``target`` is ``host`` or a guest such as ``lxc:101``.
+        """Return :meth:`actions` as sentences."""
+        return phrases.sentences(
+            self.actions(target, order_id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=guest)
+        )
 
-        ``snapshot`` is that of its patch: empty if there is none, and None if unknown. Without it the advice names the
-        guest, which means its newest snapshot. With ``is_shown`` the reader looks at the order, and is not sent there.
-        ``guest`` stands in commands in place of the VMID.
-        """
-        lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
-        remedies, names_rollback = [], False
-        for reason in self.reasons:
-            if reason.code == "no_protection" and target.startswith("host"):  # nanny-ops can protect only guests
-                continue
-            remedy = reason.entry.remedy.replace("PACKAGES", shlex.quote(",".join(reason.names)))
-            advises = reason.entry.advises
-            if is_upgrade and remedy and reason.code in UPGRADE_REMEDIES:
-                remedy = UPGRADE_REMEDIES[reason.code]
-                advises = "rollback" if reason.code == Outcome.UNHEALTHY else ""
-            names_rollback |= advises == "rollback"
-            if advises == "rollback" and self.reason("running"):  # the step may be that rollback, or the check after it
-                remedies.append("Wait for the end of that step; 'nanny-ops status' then says what is left to do.")
-            elif advises == "rollback" and lacks_snapshot:
-                remedies.append("Check and repair it.")
-            elif remedy and not (advises == "order" and is_shown):
-                remedies.append(remedy)
-        if self.may_go_back and snapshot and not (lacks_snapshot or names_rollback):
-            remedies.insert(1, f"Or go back with {_ROLL_BACK}.")
-        elif self.may_go_back and self.reason("restorable"):
-            remedies.insert(1, "Or restore its backup from before the patch.")
-        guest, text = guest or target.partition(":")[2] or "HOST", " ".join(dict.fromkeys(remedies))
-        text = text.replace("snapshot rollback GUEST", f"snapshot rollback {snapshot or guest}")
-        return text.replace("GUEST", guest).replace("ORDER", order_id or "ORDER").replace("`", "'")
+    def summary(self) -> str:
+        """Return its worst reason as sentences, without a detail that would repeat what broke."""
+        return self._without_repetition(self.reasons[0]).describe() if self.reasons else ""
 
+    def as_text(self) -> str:
+        """Return its main fields in one line, for a place that holds a single string, such as the reason of a task."""
+        return " ".join(map(_as_reported, self.headlines()))
 
-def _capitalized(text: str) -> str:
-    return text[0].upper() + text[1:] if text.partition(" ")[0] in _SMALL_WORDS else text
+    def lines(self) -> list[str]:
+        """Return its record as labelled lines. This and the next three methods are kept for released programs."""
+        return record_text.labelled(self.record())
+
+    def headlines(self) -> list[str]:
+        """Return the labelled lines of the main fields."""
+        return record_text.labelled(self.record().only(*MAIN_FIELDS))
+
+    def further(self) -> list[str]:
+        """Return the labelled lines of the other fields."""
+        return [line for line in self.lines() if line not in self.headlines()]
+
+    def lost_data(self) -> str:
+        """Return :meth:`discarded` as sentences."""
+        return phrases.sentences(self.discarded())
+
+    def _headline(self) -> str:
+        if not self.reasons:
+            return "updated" if self.changed else "completed"
+        if self.has_lasting_loss and self.level not in DOWN:
+            return CODES["loss_stays"].words
+        first, search = self.reasons[0], self.search
+        if search is not None and search.is_search and first.code in (*SEARCHED, Outcome.ROLLED_BACK):
+            return search_result.headline(search)
+        if first.code == Outcome.ROLLED_BACK:
+            return search_result.ROLLED_BACK
+        if first.code not in (*_AFTER_ROLLBACK, Outcome.ROLLBACK_FAILED) and self.discarded():
+            return f"{first.entry.words} after a rollback"
+        return first.entry.words
+
+    def _of_reason(self, reason: VerdictReason, earlier: ResultRecord) -> ResultRecord | None:
+        """Return the record of a reason without what the ``earlier`` record or the search states."""
+        if reason.code in SEARCHED and self.search is not None:
+            return replace(reason, detail="").record() if reason.code == "loss_stays" else None
+        reason = self._without_repetition(reason)
+        detail = phrases.value(reason.detail).casefold()
+        if any(detail in value.casefold() for one in earlier.fields for value in one.values):
+            reason = replace(reason, detail="", names=[name for name in reason.names if name not in reason.detail])
+        return reason.record()
+
+    def _without_repetition(self, reason: VerdictReason) -> VerdictReason:
+        is_repeated = reason.code in _TOLD_BY_BREAKAGE and self.breakage is not None and bool(self.breakage.what)
+        return VerdictReason(code=reason.code) if is_repeated else reason
+
+    def _of_first_failure(self, search: SearchRecord) -> ResultRecord | None:
+        """Return the failure that started a search, unless the last patch has a failure of its own."""
+        if self.breakage is not None:
+            return None
+        first = Breakage(what="\n".join(search.symptom), subject=search.log_source, line=search.log_line)
+        return first.record(is_restored=search.first.is_rolled_back and not self.has_lasting_loss)
 
 
 def count(verdicts: Iterable[TargetVerdict]) -> dict[str, int]:
@@ -576,7 +792,7 @@ def count(verdicts: Iterable[TargetVerdict]) -> dict[str, int]:
 
 
 def remarks(verdicts: Iterable[TargetVerdict], *, outcomes: bool = False) -> list[str]:
-    """Return texts such as ``2 lost a service``, the worst first; with ``outcomes`` also what outcomes say already."""
+    """Return texts such as ``2 not verified``, the worst first; with ``outcomes`` also what outcomes say already."""
     found = Counter(
         (LEVELS.index(reason.entry.level), reason.entry.words)
         for verdict in verdicts

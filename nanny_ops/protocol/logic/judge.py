@@ -28,7 +28,7 @@ from nanny_ops.protocol.patch_report import (
     restored,
 )
 from nanny_ops.protocol.pve import pending_changes
-from nanny_ops.protocol.text.clock import age_seconds, parse_reported
+from nanny_ops.protocol.text.clock import age_seconds, parse_reported, stamp_optional
 from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason
 
 #: Characters of a detail, and names of a reason, that a verdict keeps; the order has the rest.
@@ -177,7 +177,7 @@ def judge(facts: Facts) -> TargetVerdict:
         reasons.append(_reason("lock_left", patch.report.lock_left))
     changes = patch.report.applied_changes or patch.report.pending_changes
     if changes and (patch.report.rolled_back or _was_rolled_back_by_order(facts)):
-        reasons.append(_reason("pending_discarded", f"They were: {pending_changes.listed(changes)}."))
+        reasons.append(_reason("pending_discarded", pending_changes.listed(changes)))
     reasons += _of_clients(patch.report)
     if not undone and any(reason.entry.level == "degraded" for reason in reasons):
         reasons += _of_way_back(patch.report)
@@ -185,12 +185,14 @@ def judge(facts: Facts) -> TargetVerdict:
     reasons = sorted(by_code.values(), key=lambda reason: LEVELS.index(reason.entry.level))
     level = reasons[0].entry.level if reasons else "success"
     has_broken = undone or level == "degraded" or Outcome.REHEARSAL_FAILED in by_code
+    discarded = _discarded(facts, patch) if undone else None
     return TargetVerdict(
         level=level,
         reasons=reasons,
         changed=_changed(patch, reasons),
         breakage=_breakage(facts, patch) if has_broken or patch.report.failed_packages() else None,
-        discarded_seconds=_discarded(facts, patch) if undone else None,
+        discarded_seconds=discarded,
+        discarded_from=None if discarded is None else stamp_optional(_snapshot_time(patch.report)),
     )
 
 
@@ -247,9 +249,9 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
 def _of_downgrade(report: PatchReport) -> VerdictReason:
     guilty, lost = report.mended_by()[0], report.watch.lost if report.watch else []
     failed_check = next((step.reason for step in report.steps if step.name == "probe"), "")
-    lines = [f"It has {old_versions(report.downgraded)} again, and {guilty.version} is held back."]
-    lines.append(f"With that version: {_sentence(lost)}" if lost else failed_check)
-    lines += [f'{item.subject} said: "{item.line}"' for item in report.evidence if item.line][:1]
+    lines = [f"{old_versions(report.downgraded)} is installed again, and version {guilty.version} is held."]
+    lines.append(f"Failure before the downgrade: {_sentence(lost)}" if lost else failed_check)
+    lines += [f'Log of {item.subject}: "{item.line}"' for item in report.evidence if item.line][:1]
     return _reason("downgraded", " ".join(lines))
 
 
@@ -286,11 +288,11 @@ def _of_way_back(report: PatchReport) -> Iterator[VerdictReason]:
         yield _reason("serves_storage" if report.served_storages else "state_outside", why)
     elif shield is not None and shield.kind == "backup" and shield.kept and not shield.removed_since:
         if shield.restore_command:
-            advice = f"To restore it, run '{shield.restore_command}' on its node. {shield.restore_losses}"
-        else:
             advice = (
-                f"Restore {shield.name} in Proxmox VE. That destroys its snapshots and all newer data on its disks."
+                f"To restore the backup, run '{shield.restore_command}' on the guest's node. {shield.restore_losses}"
             )
+        else:
+            advice = f"Restore {shield.name} in Proxmox VE. That deletes the guest's snapshots and all newer data."
         yield _reason("restorable", advice)
 
 
@@ -442,7 +444,7 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         waiting = {package.name for package in left if package.why == "node"}
         left = [package for package in left if package.name not in waiting and waiting.isdisjoint(package.needs)]
     if fixes := [package for package in left if package.security and package.why != "not_selected"]:
-        holds = "; ".join(f"{package.name} is held back: {package.reason}" for package in fixes if package.reason)
+        holds = "; ".join(f"{package.name} is held: {package.reason}" for package in fixes if package.reason)
         yield _reason("security_updates_left", holds.replace(".; ", "; "), (package.name for package in fixes))
     as_asked = {package.name for package in left if package.why in _LEFT_AS_ASKED}
     as_asked |= waiting_for(as_asked, left)
@@ -500,7 +502,7 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     reports = [order.report for order in (facts.probe, patch) if order is not None]
     what = next(filter(None, map(_what_broke, reports)), "")
     if facts.reboot is not None and step_end.is_broken(facts.reboot.end) and facts.probe is None:
-        what = f"It did not come back from its reboot. {facts.reboot.reason}".strip()
+        what = f"The system did not come back after the reboot. {facts.reboot.reason}".strip()
     if not what:
         return None
     evidence = next((item for report in reports for item in report.evidence if item.line), None)
@@ -539,11 +541,17 @@ def what_is_unwell(report: PatchReport) -> str:
 
 
 def _discarded(facts: Facts, patch: OrderFacts) -> int | None:
-    shield, rollback = patch.report.protection, facts.rollback
+    rollback = facts.rollback
     if rollback is None or rollback.outcome not in GOOD:
         return patch.report.discarded_seconds
-    made_at = parse_reported(shield.made_at) if shield else None
+    made_at = _snapshot_time(patch.report)
     return age_seconds(made_at, rollback.started_at) if made_at and rollback.started_at else None
+
+
+def _snapshot_time(report: PatchReport) -> datetime | None:
+    """Return the time from which the node counts the discarded seconds."""
+    step_began = next((step.started_at for step in report.steps if step.name == "protect"), "")
+    return parse_reported((report.protection.made_at if report.protection else "") or step_began)
 
 
 def _losses(report: PatchReport) -> list[ServiceChange]:
@@ -556,7 +564,7 @@ def _sentence(changes: list[ServiceChange]) -> str:
 
 def _reason(code: str, detail: str = "", names: Iterable[str] = ()) -> VerdictReason:
     if code not in CODES:
-        code, detail = Outcome.UNKNOWN, f"The outcome is '{code}'. {detail}"
+        code, detail = Outcome.UNKNOWN, f"The result is '{code}'. {detail}"
     # The reason of a failed rollback has the commands that bring the guest back, and none may be cut.
     kept = detail if code == Outcome.ROLLBACK_FAILED else detail[:MAX_DETAIL]
     return VerdictReason(code=str(code), names=list(dict.fromkeys(names))[:MAX_NAMES], detail=kept.strip())

@@ -1,8 +1,9 @@
 """The last failure that a target has survived, kept for its story, since retention deletes the order."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Self
 
+from nanny_ops.protocol import data_loss
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -16,6 +17,8 @@ class Harm:
     #: Those of the patch and of its tries, and the time whose writes they have discarded, if all of that is known.
     rollbacks: int = 0
     discarded_seconds: int | None = None
+    #: Of the rollbacks whose clock times are known; empty before 0.9.0.
+    periods: list[data_loss.Period] = field(default_factory=list)
 
     @classmethod
     def of(cls, order_id: str, verdict: TargetVerdict) -> Self:
@@ -25,10 +28,18 @@ class Harm:
             verdict=replace(verdict, search=None),
             rollbacks=1 if verdict.reason(Outcome.ROLLED_BACK) else 0,
             discarded_seconds=verdict.discarded_seconds,
+            periods=data_loss.periods(verdict.discarded_from, verdict.discarded_seconds),
         )
 
     def adding(self, failed_try: Self) -> Self:
         """Return the harm after one of its tries has failed too."""
         times = [one.discarded_seconds for one in (self, failed_try) if one.rollbacks]
         seconds = sum(filter(None, times)) if times and None not in times else None
-        return replace(self, rollbacks=self.rollbacks + failed_try.rollbacks, discarded_seconds=seconds)
+        periods = [*self.periods, *failed_try.periods]
+        return replace(
+            self, rollbacks=self.rollbacks + failed_try.rollbacks, discarded_seconds=seconds, periods=periods
+        )
+
+    def discarded(self) -> list[str]:
+        """Return the Data loss values of all its rollbacks."""
+        return data_loss.describe(self.periods, self.rollbacks, self.discarded_seconds)

@@ -41,7 +41,9 @@ def after_round(run: Run, target: Target) -> Target:
         return target
     run.suspects = None
     if breakage and (not record.symptom or result == "loss_stays"):
-        record = replace(record, symptom=replace(breakage, package="").lines())
+        record = replace(
+            record, symptom=breakage.symptom.splitlines(), log_line=breakage.line, log_source=breakage.subject
+        )
     record = replace(record, tries=[*record.tries, done], stop="", detail="")
     if not _may_go_on(run, target, record):
         return _with_end(run, progress.with_record(target, record), "obstacle", "")
@@ -166,6 +168,7 @@ def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> 
     refused = {one.name for one in verification.report_of(run, patch.id).failed_packages() if is_kept}
     changes = failure_history.tried(run.tx, patch) if patch.spec.mode == "apply" else []
     ended_at = max(verification.ended_at(run, key) for key in replace(target.orders, rounds=()).ids())
+    verdict = rollout_verdict.of(target)
     return Try(
         order_id=patch.id,
         result=result,
@@ -173,7 +176,8 @@ def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> 
         is_incomplete=result == "passed" and _end_of_patch(run, target) is StepEnd.INCOMPLETE,
         updates=sum(one.name not in refused for one in changes),
         seconds=age_seconds(patch.started_at or ended_at, ended_at),
-        discarded_seconds=rollout_verdict.of(target).discarded_seconds,
+        discarded_seconds=verdict.discarded_seconds,
+        discarded_from=verdict.discarded_from,
     )
 
 

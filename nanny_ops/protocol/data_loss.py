@@ -1,0 +1,49 @@
+"""The values of the field Data loss: which changes the rollbacks of a guest discarded."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+
+from nanny_ops.protocol.text import local_times
+from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.text.duration import in_words
+
+#: A failed rollback may have ended before or after it restored the disks.
+UNCERTAIN = "unknown: if the rollback restored the disks, changes made since the snapshot were discarded"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Period:
+    """The time from a snapshot to the rollback to that snapshot."""
+
+    #: In UTC.
+    start: str
+    seconds: int
+
+    def describe(self) -> str:
+        """Return the value for this rollback."""
+        if (start := parse_reported(self.start)) is None:
+            return _without_times(1, self.seconds)
+        return f"changes made {local_times.period(start, start + timedelta(seconds=self.seconds))} were discarded"
+
+
+def periods(start: str | None, seconds: int | None) -> list[Period]:
+    """Return the period of one rollback; empty unless both its start and its length are known."""
+    return [Period(start=start, seconds=seconds)] if start and seconds is not None else []
+
+
+def describe(known: Sequence[Period], rollbacks: int, seconds: int | None) -> list[str]:
+    """Return a value for each known period, and one for the other rollbacks; ``seconds`` is the total of all."""
+    values = [one.describe() for one in known]
+    if (others := rollbacks - len(known)) > 0:
+        values.append(_without_times(others, None if seconds is None else seconds - sum(one.seconds for one in known)))
+    return values
+
+
+def _without_times(rollbacks: int, seconds: int | None) -> str:
+    if rollbacks > 1:
+        total = "" if seconds is None else f" ({in_words(seconds)} in total)"
+        return f"{rollbacks} rollbacks discarded the changes made since their snapshots{total}"
+    if seconds is None:
+        return "changes made since the snapshot were discarded"
+    return f"changes made in the {in_words(seconds)} between the snapshot and the rollback were discarded"
