@@ -35,11 +35,11 @@ from nanny_ops.control.patching.failure import (
     recent_updates,
     search_step,
     undone_patch,
+    unverified_downgrades,
     withholding,
 )
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.failure import unverified_downgrades
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, NotFound, OperationMismatch
@@ -240,7 +240,6 @@ def _remember(
     if ended.request_as(PatchSpec).is_only_regression_check:  # no script has looked for updates
         recent_updates.remember_restarts(tx, ended)
         observation_progress.after_result(tx, ended, report, now)
-    unverified_downgrades.wake(tx, ended.team_id, place, now)
         return
     if patch_downgrade.is_search_step(ended):
         _remember_step(tx, ended, changes, report, now)

@@ -120,9 +120,7 @@ def warnings(machine: Machine, search: SearchProgress, candidates: Sequence[Down
         found.append(f"The search temporarily removes these security updates: {texts.names(fixes)}.")
     exploited = [f"{cve} (exploited)" for one in candidates for cve in one.exploited]
     if cves := [*exploited, *(cve for one in candidates for cve in one.cves if cve not in one.exploited)]:
-        found.append(
-            f"During the search, these vulnerabilities are open again: {first_of(list(dict.fromkeys(cves)), NAMED_CVES)}."
-        )
+        found.append(f"The search temporarily reopens {first_of(list(dict.fromkeys(cves)), NAMED_CVES)}.")
     if unrated := [one.source for one in candidates if one.security is None]:
         found.append(f"These updates may be security updates; their repository does not say: {texts.names(unrated)}.")
     if vendors := [one.source for one in candidates if one.is_vendor_release and not is_image(one.source)]:
