@@ -240,6 +240,7 @@ def _remember(
     if ended.request_as(PatchSpec).is_only_regression_check:  # no script has looked for updates
         recent_updates.remember_restarts(tx, ended)
         observation_progress.after_result(tx, ended, report, now)
+        unverified_downgrades.wake(tx, ended.team_id, status_update.place(tx, ended), now)
         return
     if patch_downgrade.is_search_step(ended):
         _remember_step(tx, ended, changes, report, now)
