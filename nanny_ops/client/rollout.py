@@ -41,7 +41,10 @@ class RolloutCalls(Calls):
         return self._record(wire.RolloutPlan, self._object("GET", f"/api/rollouts/{segment(rollout_id)}/plan"))
 
     def rollout_targets(self, rollout_id: str, limit: int, **filters: str) -> list[wire.RolloutTarget]:
-        """List the targets of a rollout; filters are state and ring. Raises NotFound."""
+        """List the targets of a rollout; filters are state and ring. Raises NotFound.
+
+        With ``records="true"``, each target has its result as a record.
+        """
         rows = self._every(f"/api/rollouts/{segment(rollout_id)}/targets", filters, limit)
         return [self._record(wire.RolloutTarget, row) for row in rows]
 

@@ -18,6 +18,7 @@ from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.regression import RegressionOrder
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import RepairWait
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.updater import UpdaterPlan
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -303,6 +304,9 @@ class PatchOperation(PatchOptions):
     is_suspect_outdated: bool = False
     #: Further details of the run; null in lists and if there are none.
     report: PatchReport | None = None
+    #: The result for people. In a rollout it also covers the reboot, the rollback and the test installations. Null in
+    #: lists, before the task ends, and from a control plane before 0.9.0.
+    record: ResultRecord | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

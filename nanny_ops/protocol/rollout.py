@@ -12,6 +12,7 @@ from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
 from nanny_ops.protocol.patch_order import DECLARED, UntestedRule
 from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.updater import as_package as application_name
 from nanny_ops.protocol.verdict import HaltOn, TargetVerdict
 
@@ -416,6 +417,8 @@ class RolloutTarget:
     needs_repair: bool = False
     #: From its patch, its reboot and the later probes; null from a control plane that is too old to judge.
     verdict: TargetVerdict | None = None
+    #: The result for people. Null unless the request had ``records=true``, and from a control plane before 0.9.0.
+    record: ResultRecord | None = None
 
     @property
     def is_left_broken(self) -> bool:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from nanny_ops.control.patching.package import describe_reason
+from nanny_ops.protocol.logic.patch_facts import why_skipped
 from nanny_ops.protocol.patch_report import RemainingPackage
 
 #: Characters of a reason, and of a hold's reason within it.
@@ -31,5 +31,5 @@ def _state(needed: RemainingPackage | None) -> str:
     if needed.why == "exception":
         return f"is on hold in nanny-ops ({needed.reason[:MAX_QUOTED].rstrip('.')})"
     if needed.why in {"pinned", "excluded"}:
-        return f"is {describe_reason(needed.why)}"
-    return f"is skipped too ({describe_reason(needed.why)})"
+        return f"is {why_skipped(needed.why)}"
+    return f"is skipped too ({why_skipped(needed.why)})"

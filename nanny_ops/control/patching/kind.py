@@ -38,6 +38,7 @@ from nanny_ops.control.patching import (
     image,
     options,
     package_pattern,
+    patch_record,
     preview,
     recovered_spec,
     repair_wait,
@@ -69,7 +70,7 @@ from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
-from nanny_ops.patch_scripts.distribution import named, script_for
+from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol import patch_report, rehearsal
 from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, PINS, RELEASE_UPGRADE, RESTART_SERVICES
@@ -87,6 +88,7 @@ from nanny_ops.protocol.patch import (
 )
 from nanny_ops.protocol.patch_order import OPTIONS, Hold
 from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
 #: An agent that has not fetched its order by then is taken to be away.
@@ -207,9 +209,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return responses
 
     def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> PatchOperation:
-        """Return a patch with its package list and its report."""
+        """Return a patch with its package list, its report and its record."""
+        record = patch_record.of(tx, order, is_shown=True) if order.finished_at else None
         if order.result is None:
-            return self.to_responses(tx, [order], now)[0]
+            return replace(self.to_responses(tx, [order], now)[0], record=record)
         body = patch_store.report_of(tx, order.id)
         report = None if body is None else _current(tx, order, patch_report.restored(body))
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
@@ -218,18 +221,15 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         advice = [*next_steps.advice(tx, order, verdict), *patch_story.sequel(tx, order, verdict)]
         advice += patch_story.downgrade_step(tx, order, verdict)
         found = replace(found, is_suspect_outdated=next_steps.corrected(tx, order, verdict) != verdict)
-        if _has_guessed_wrong(order, report):
-            advice = [
-                (
-                    "The operating system of this VM was unknown, and has now been detected. Start the task again to "
-                    "use the matching script."
-                )
-            ]
-        found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))
+        if patch_record.has_guessed_wrong(order, report):
+            advice = [phrases.sentence(patch_record.WRONG_GUESS)]
+        found = replace(
+            found, explanation=explanation.of(tx, order), rebooted_since=patch_record.was_rebooted(tx, order)
+        )
         if report is not None and report.pins:
             fixes = pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), report.pins)
             found = replace(found, pinned_fixes=fixes)
-        return replace(found, differences=preview.differences(tx, order, found), advice=advice)
+        return replace(found, differences=preview.differences(tx, order, found), advice=advice, record=record)
 
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
         """Check the agent's features, policy and version of the script. Raises Conflict, NotFound."""
@@ -421,20 +421,6 @@ def _current(tx: Tx, order: StoredOrder, report: PatchReport) -> PatchReport:
     row = snapshot_store.named(tx, status_update.place(tx, order)[0], order.vmid, shield.kind, shield.name)
     gone = row is not None and row.state not in snapshot_store.EXISTING_STATES
     return replace(report, protection=replace(shield, removed_since=True)) if gone else report
-
-
-def _has_guessed_wrong(order: StoredOrder, report: PatchReport | None) -> bool:
-    """Return whether an order that no rollout repeats has found a system for which there is another script."""
-    if order.parent_id or not order.request_as(PatchSpec).guesses_system or report is None or report.system is None:
-        return False
-    return script_for([report.system.id])[0] not in ("", script_for([guest_system.FIRST_GUESS])[0])
-
-
-def _was_rebooted(tx: Tx, order: StoredOrder) -> bool:
-    """Return whether a later order has rebooted the target of a patch."""
-    same = {"agent_id": order.agent_id, "target": order.target, "outcome": Outcome.OK.value}
-    newest, _total = order_store.page(tx, "reboot", [order.team_id], 1, 0, **same)
-    return any(reboot.created_at >= (order.finished_at or order.updated_at) for reboot in newest)
 
 
 def check_arguments(request: PatchTerms) -> None:

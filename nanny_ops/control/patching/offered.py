@@ -6,11 +6,11 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.logic.patch_facts import why_skipped
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT, PatchReport, RemainingPackage
 
@@ -40,19 +40,12 @@ def remember(
     return replace(report, left=[relabel(item) for item in report.left], untested=untested)
 
 
-def untested_installed(report: PatchReport) -> list[str]:
-    """Return the packages that were let through without a test, except those whose installation has failed."""
-    left = {item.name for item in report.left if item.why != "pinned"}  # a pin keeps out only a still newer version
-    return [name for name in report.untested if name not in left]
-
-
 def describe_limit(order: StoredOrder, report: PatchReport | None) -> str:
     """Return sentences on what the order's limit of versions has left, and has let through without a test."""
     if report is None or order.request_as(PatchSpec).limit is None:
         return ""
     named = [
-        (f"Left ({package.describe_reason(why)})", [item.name for item in report.left if item.why == why])
-        for why in LEFT_BY_LIMIT
+        (f"Left ({why_skipped(why)})", [item.name for item in report.left if item.why == why]) for why in LEFT_BY_LIMIT
     ]
-    named.append(("In a version that no canary got", untested_installed(report)))
+    named.append(("In a version that no canary got", report.untested_installed()))
     return plain(" ".join(f"{start}: {join_names(names)}." for start, names in named if names))

@@ -14,6 +14,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.installed import InstalledPackage
+from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
@@ -25,27 +26,7 @@ if TYPE_CHECKING:
     from univers.versions import DebianVersion
 
 #: Actions that remove a package.
-GONE = frozenset({"remove", "purge"})
-#: Words for the reasons whose names do not explain them.
-REASONS = {
-    "held": "held by the package manager",
-    "pinned": "pinned in the package manager",
-    "kept_back": "kept back by its dependencies",
-    "phased": "phased update",
-    "excluded": "excluded in the task",
-    "not_selected": "not selected in the task",
-    "not_security": "not a security update",
-    "exception": "on hold",
-    "conffile": "changed configuration file",
-    "security_unknown": "not known to be a security update",
-    "not_fetched": "download failed",
-    "failed": "installation failed",
-    "untested": "no canary got that version",
-    "tested_gone": "the tested version is not offered",
-    "newer_than_tested": "newer than the canary's version",
-    "too_new": "below the minimum age",
-    "node": "too new for its node",
-}
+GONE = patch_facts.GONE
 #: The ends of a patch that has failed for some packages, and has installed the others.
 _AFTER_STOP = (StepEnd.INSTALLATION_REPAIRED, StepEnd.INSTALLATION_STOPPED_LATE)
 #: Packages that a sentence names.
@@ -172,14 +153,11 @@ def describe_left(
     )
 
 
-def describe_reason(left_because: str) -> str:
-    """Return in a few words why a package was left."""
-    return REASONS.get(left_because) or left_because.replace("_", " ")
-
-
 def describe_stored_reason(left_because: str) -> str:
-    """Return those words for a later reader; a hold may have been released or have expired by then."""
-    return "was on hold at the last update check" if left_because == "exception" else describe_reason(left_because)
+    """Return why a package was skipped, for a later reader; a hold may have ended by then."""
+    if left_because == "exception":
+        return "was on hold at the last update check"
+    return patch_facts.why_skipped(left_because)
 
 
 def _name_with_reasons(rows: Sequence[package_store.Package], details: Mapping[str, str]) -> str:
@@ -213,7 +191,11 @@ def _left_row(
     if security is False and left.why in package_store.LEFT_BY_MANAGER and not left.needs_only_removal:
         return None
     change = PackageChange(name=left.name, old_version=old, version=left.version, security=security)
-    return _row(order, change, now, installed=False, left_because=left.why or "unknown")
+    why = left.why or "unknown"
+    if why == "not_selected" and order.request_as(PatchSpec).downgrade:
+        # A downgrade selects no update, so the reason of the last patch or scan still applies.
+        why = known.left_because if known and known.candidate == left.version else ""
+    return _row(order, change, now, installed=False, left_because=why)
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,11 @@ from datetime import datetime
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.patching import chosen_holds, hold, package
+from nanny_ops.control.patching import chosen_holds, hold
 from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic.patch_facts import why_skipped
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
 
 
@@ -29,7 +30,7 @@ def held(tx: Tx, kept: Upkeep, names: Collection[str], now: datetime) -> dict[st
     found = {}
     for name, row in pending.items():
         if row.left_because in {"held", "pinned"}:
-            found[name] = f"{package.describe_reason(row.left_because)}."
+            found[name] = f"{why_skipped(row.left_because)}."
     reasons: dict[str, str] = {}
     if agent and (rows := hold_store.active(tx, kept.team_id, now)):
         target = _target(kept)

@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from nanny_ops.control.patching import offered
 from nanny_ops.protocol.logic.health import NO_NEW_FAULT
 from nanny_ops.protocol.logic.waiting_updates import needing_removal
 from nanny_ops.protocol.patch_report import PatchReport
@@ -111,7 +110,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
         "pending_changes": list(report.pending_changes) if report.reboot_required and not rebooted else [],
         "to_restart": [] if rebooted else report.to_restart(),
         "changed": report.changed_services(lost=False),
-        "untested_installed": offered.untested_installed(report),
+        "untested_installed": report.untested_installed(),
         "needs_removal": needing_removal(report),
         "conffiles": list(report.conffiles),
     }

@@ -161,11 +161,14 @@ async def list_rollout_targets(
     paging: Paging,
     state: TargetState | None = None,
     ring: RingIndex = None,
+    records: bool = False,
 ) -> Listed[RolloutTarget]:
-    """List the targets of a rollout in order, each with its state and its tasks."""
+    """List the targets of a rollout in order, each with its state and its tasks; ``records`` adds each result."""
     return paging.of(
         *await control.database.read(
-            lambda tx: rollout_view.targets(tx, person, rollout_id, paging.limit, paging.offset, state or "", ring)
+            lambda tx: rollout_view.targets(
+                tx, person, rollout_id, paging.limit, paging.offset, state or "", ring, records=records
+            )
         )
     )
 

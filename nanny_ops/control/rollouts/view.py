@@ -12,6 +12,7 @@ from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import caveats
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run, request_of, to_repair
 from nanny_ops.control.rollouts.store import rollout_store
@@ -67,9 +68,20 @@ def plan(tx: Tx, person: Person, rollout_id: str, now: datetime) -> RolloutPlan:
 
 
 def targets(
-    tx: Tx, person: Person, rollout_id: str, limit: int, offset: int, state: str = "", ring: int | None = None
+    tx: Tx,
+    person: Person,
+    rollout_id: str,
+    limit: int,
+    offset: int,
+    state: str = "",
+    ring: int | None = None,
+    *,
+    records: bool = False,
 ) -> tuple[list[RolloutTarget], int]:
-    """Return a page of a rollout's targets in order, and the total. Raises NotFound."""
+    """Return a page of a rollout's targets in order, and the total. Raises NotFound.
+
+    ``records`` costs several queries per target, so a list that is polled does without.
+    """
     order = order_service.get(tx, person, rollout_id, "rollout")
     found, total = rollout_store.target_page(tx, order.id, limit, offset, state, ring)
     causes = {child.id: caveats.of(child).unprotected for child in _unprotected(tx, order)}
@@ -86,6 +98,7 @@ def targets(
             condition=conditions.get(row.place, condition.WORKS),
             needs_repair=conditions.get(row.place, condition.WORKS).may_be_broken,
             verdict=rollout_verdict.of(row),
+            record=target_record.of(tx, row) if records else None,
         )
         for row in found
     ], total

@@ -30,7 +30,7 @@ class Kind(NamedTuple):
 
     field: FieldName
     text: str
-    #: ``list``: one value with the first names. ``each``: one value per name. ``part``: joined to the line of safeguards.
+    #: ``list``: one value with the first names. ``each``: one value per name. ``part``: in the line of safeguards.
     form: Literal["list", "each", "part"] = "list"
 
 
@@ -103,8 +103,8 @@ WHY_SKIPPED = {
     "pinned": "pinned in the package manager",
     "kept_back": "kept back by its dependencies",
     "phased": "phased update",
-    "excluded": "excluded from the patch",
-    "not_selected": "not selected for the patch",
+    "excluded": "excluded in the task",
+    "not_selected": "not selected in the task",
     "not_security": "not a security update",
     "exception": "on hold",
     "conffile": "changed configuration file",

@@ -12,17 +12,18 @@ from nanny_ops.control.http.admission import AnyTypeRoute
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import (
     Filters,
     Key,
     Route,
     add_routes,
-    get_order_as,
     list_orders,
     place_order,
     strict,
 )
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.operation import GOOD, parse_vmid
 from nanny_ops.protocol.patch import Mode, PatchOperation, PatchRequest
@@ -88,8 +89,11 @@ async def list_patches(
 async def get_patch(
     order_id: str, person: AsPerson, control: Control, request: fastapi.Request
 ) -> PatchOperation | JSONResponse:
-    """Show a task with its package list."""
-    patch: PatchOperation = await get_order_as(control, person, order_id, "patch")
+    """Show a task with its package list and its result."""
+    now = control.clock()
+    patch = await control.database.read(
+        lambda tx: target_record.patch_in_detail(tx, order_service.get(tx, person, order_id, "patch"), now)
+    )
     has_failed = patch.outcome is not None and patch.outcome not in GOOD
     if has_failed and user_agent.is_old_collection(request):
         return _for_old_collection(patch)
