@@ -164,7 +164,7 @@ def test_host_cannot_require_protection_and_is_blocked_without_quorum(site: Site
         assert "a host has no snapshot or backup" in answer.json()["error"]["message"]
     ended = site.execute(vmid="", script_id=script, protect="prefer-snapshot")
     assert ended["outcome"] == "ok", ended
-    assert "makes no snapshots" in ended["report"]["protection"]["why_not"]
+    assert "cannot take snapshots" in ended["report"]["protection"]["why_not"]
     site.lab.cluster.quorate = False
     try:
         refused = site.execute(vmid="", script_id=script)

@@ -176,7 +176,7 @@ def test_playbooks_install_and_manage_an_agent_and_leave_no_token(
 def rollout_playbook_installs_an_agent_on_a_new_node_after_a_check(site: Site, tmp_path: Path) -> None:
     refused = typed(site, tmp_path)
     assert refused.returncode != 0
-    assert "order it with 'check' first" in refused.stderr
+    assert "start it with 'check' first" in refused.stderr
     check = typed(site, tmp_path, "--check")
     assert check.returncode == 0, check.stderr + check.stdout
     assert agents(site) == []

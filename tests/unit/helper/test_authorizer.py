@@ -399,7 +399,7 @@ def test_a_try_on_a_clone_is_only_a_rehearsal(tmp_path: Path) -> None:
     job = replace(APPLY, vmid=101, plan=plan)
     assert allowing.authorize(job) == job
     for other in (replace(plan, rehearse=False), replace(plan, protect="require-backup")):
-        assert "A try on a clone" in refused(allowing, replace(job, plan=other))[1]
+        assert "A test installation on a clone" in refused(allowing, replace(job, plan=other))[1]
     assert "does not allow rehearsals" in refused(make(tmp_path, "# all patches"), job)[1]
 
 

@@ -152,7 +152,7 @@ Details: nanny-ops patch show ORDER""",
         "",
         """\
 110 shop on n1: patched, but its reboot failed (refused).
-  The node's policy or a rule forbids it, or only allows it at other times.
+  The node's policy or a rule forbids the task, or only allows it at other times.
   It needs a reboot.
   1 security fix: openssl
 Details: nanny-ops patch show ORDER""",

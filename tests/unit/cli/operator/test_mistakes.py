@@ -219,7 +219,7 @@ def test_a_misspelt_package_is_named(run: Run, command: str, monkeypatch: pytest
     said = run(f"{command} --exclude opensl,linux-image,openssl,unheard-of").stderr
     assert "package 'opensl', so it probably excludes nothing. Did you mean 'openssl'?" in said
     assert "Did you mean 'linux-image*'?" in said
-    assert said.count("No order has listed") == 2
+    assert said.count("No task has listed") == 2
 
 
 def test_a_rollout_repeats_its_warnings_when_it_starts(run: Run) -> None:

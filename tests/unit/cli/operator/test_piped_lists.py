@@ -76,7 +76,7 @@ def test_a_list_keeps_its_released_rows_columns_and_values(file: Path, form: str
 def test_a_terminal_gets_words_and_one_line_for_the_guests_that_are_left_alone(tmp_path: Path) -> None:
     lines = printed("updates-list", tmp_path, on_terminal=True)
     assert any("up to date" in line for line in lines)
-    assert any(line.startswith("Left alone:") for line in lines)
+    assert any(line.startswith("Not patched by nanny-ops:") for line in lines)
 
 
 def test_a_terminal_gets_holds_without_their_ids(tmp_path: Path) -> None:

@@ -170,7 +170,7 @@ def test_console_shows_a_cve_and_can_accept_its_risk(run: Run, console: TestClie
         f"/console/cve-targets/{key}",
     ):
         assert all(words in console.get(address).text for words in (HOLE, "exploited", "fix available")), address
-    assert "Its installed packages are not known" in console.get("/console/cve-targets").text
+    assert "The installed packages are not known" in console.get("/console/cve-targets").text
     until = re.search(r'name="until"[^>]*value="([\d-]+)"', console.get(page).text)[1]
     refused = submit(console, page, "/console/cve-acceptances", cve=HOLE, reason="<b>Firewall", until="2001-01-01")
     assert "at most a year from now" in refused.text

@@ -155,7 +155,7 @@ def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestCli
     assert page in console.get(guest).text
     assert re.search(r"\?search=true.*\?packages=openssl", console.get(page).text, re.DOTALL)
     assert ">1 → 2</td>" in console.get(page).text
-    assert "removes a security fix" in console.get(f"{page}?packages=openssl&allow_vendor=False").text
+    assert "removes a security update" in console.get(f"{page}?packages=openssl&allow_vendor=False").text
     assert submit(sign_in_as(node.http, "viewer"), page, page, packages="openssl").status_code == 403
     assert sign_in_as(node.http, "operator", "other").get(page).status_code == 404
     first, second = (submit(console, page, page, packages="openssl", key="k").url for _ in range(2))

@@ -131,5 +131,5 @@ def test_the_control_plane_refuses_a_rollback_that_the_policy_forbids(fleet: Tes
     report(fleet, now, [READ], operations=["patch"])
     require()
     report(fleet, now, [READ], operations=["patch"], ordered_rollbacks=False)
-    with pytest.raises(Conflict, match="does not allow ordered rollbacks"):
+    with pytest.raises(Conflict, match="does not allow rollbacks on request"):
         require()

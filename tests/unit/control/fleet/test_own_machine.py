@@ -81,7 +81,7 @@ def test_control_plane_guest_stays_the_canary_if_there_is_no_other(sim: Simulate
     ("guest", "outcome", "text"),
     [
         ({}, "ok", "which keeps running"),
-        ({"kind": "lxc"}, "ok", "does not answer while that moves"),
+        ({"kind": "lxc"}, "ok", "does not answer while that guest is migrated"),
         ({"local_resources": ["usb0"], "onboot": True}, "ok", "does not answer during the reboot"),
         ({"local_resources": ["usb0"]}, "blocked", "nothing would start after the reboot"),
     ],

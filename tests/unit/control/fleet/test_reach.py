@@ -31,5 +31,5 @@ def test_a_summary_is_short() -> None:
     assert summary({}) == ""
     assert summary({"a": "Its address is X."}) == "a was skipped: its address is reserved for documentation."
     said = summary({f"g{number}": "Why." for number in range(7)})
-    assert said.startswith("7 hosts were left out")
+    assert said.startswith("7 hosts were skipped")
     assert said.endswith("(g0, g1, g2, g3, g4 and 2 more).")

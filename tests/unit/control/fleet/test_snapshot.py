@@ -101,7 +101,7 @@ def test_manually_deleted_snapshot_is_gone_until_it_is_listed_again(site: Site) 
     site.wait(minutes=5)
     site.lists(100)
     assert (site.one().state, site.one().there, site.one().removed_by) == ("gone", False, None)
-    assert "no order of nanny-ops" in site.one().why
+    assert "no nanny-ops task" in site.one().why
     site.wait(minutes=5)
     site.lists(100, "nanny-1", maker=done)
     assert (site.one().state, site.one().there) == ("kept", True)

@@ -141,7 +141,7 @@ def blackout(site: Site) -> str:
 
 def minimum_age(site: Site) -> str:
     site.weekly(min_age_hours=48)
-    return "waits until a version is"
+    return "only installs versions that are at least"
 
 
 def _fail(site: Site, name: str, package: str) -> None:

@@ -40,6 +40,6 @@ def test_the_way_back_is_offered_until_it_is_taken(sim: TroubledFleet, console: 
 def test_status_neither_asks_to_hold_a_held_version_nor_counts_a_rollback_as_failed(sim: TroubledFleet) -> None:
     sim.leave("shop", "works")
     text = said("status")
-    assert "hold back what" not in text
+    assert "hold the update that" not in text
     assert "hold proposals" not in text
     assert "orders in 24 h 1 completed, 1 rolled back" in text

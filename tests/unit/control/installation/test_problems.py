@@ -200,7 +200,7 @@ def test_a_static_token_is_a_problem_until_its_successor_is_used(home: Forgotten
 def test_two_nights_without_a_backup(home: Forgotten) -> None:
     folder = home.control.settings.backup_dir
     folder.mkdir(parents=True)
-    for sentence in ("There is none", "The last one"):
+    for sentence in ("There is no backup", "The last backup"):
         home.later(days=2)
         assert home.problems() == {}
         home.later(days=1)

@@ -240,7 +240,7 @@ async def test_no_cause_is_an_answer_too(night: Night) -> None:
 async def test_a_failed_rehearsal_is_explained(database: Database, now: datetime, tmp_path: Path) -> None:
     night, model = play(database, now, tmp_path, rehearse=True), Model(ANSWER)
     await night.explainer(model).round()
-    assert [text for text in ("It broke a clone", "upgrade curl 2", ERROR) if text not in sent_to(model)] == []
+    assert [text for text in ("The update broke a clone", "upgrade curl 2", ERROR) if text not in sent_to(model)] == []
     assert LINES[0] in night.report()
 
 

@@ -130,7 +130,7 @@ def test_a_silent_node_halts_at_the_timeout_of_its_reboot(site: Site, ceph: Ceph
     site.reach("reboot")
     site.silent.add("pve1")
     assert [site.after(330).state, site.after(120).state] == ["running", "halted"]
-    assert "did not report back" in admin.mails()[-1]
+    assert "did not come back" in admin.mails()[-1]
     assert "'ceph osd unset noout'" in admin.status()
     site.silent.clear()
     assert (site.after().state, ceph.flags) == ("halted", set())

@@ -102,7 +102,7 @@ def overdue_after(site: Site, seconds: int) -> bool:
     site.run(seconds)
     site.database.write_now(lambda tx: reboot_overrun.announce(tx, site.now))
     first = next(job.order for job in site.jobs if job.kind == "reboot")
-    return "did not report back" in site.database.read_now(lambda tx: order_service.get(tx, PERSON, first.id)).reason
+    return "did not come back" in site.database.read_now(lambda tx: order_service.get(tx, PERSON, first.id)).reason
 
 
 @pytest.mark.parametrize("way", WAYS.values())
@@ -114,7 +114,7 @@ def test_a_node_that_stays_down_is_mailed_once_long_before_its_order_expires(sit
         overdue_after(site, seconds)
     (mail,) = admin.mails()
     assert "pve1" in mail
-    assert "did not report back" in mail
+    assert "did not come back" in mail
 
 
 def test_an_overdue_node_keeps_the_next_one_waiting_and_may_still_succeed(site: Site) -> None:

@@ -182,9 +182,9 @@ def switch_off(tx: Tx) -> None:
     [
         (with_history(damage=Damage(order_id="p", text="nginx is down.")), "needs repair"),
         (with_regression(is_weak=False), "has a regression"),
-        (with_regression(is_weak=True), "something has failed since the patch"),
+        (with_regression(is_weak=True), "a failure occurred after the patch"),
         (with_history(has_failed=True, is_half_installed=True), "half installed"),
-        (with_row(expires_at=None), "has not gone well"),
+        (with_row(expires_at=None), "a patch that had problems"),
         (with_row(state="foreign"), "No finished patch"),
         (switch_off, "snapshot_prune is off"),
     ],

@@ -49,10 +49,10 @@ def test_digest_lists_items_needing_attention_before_completed_work(site: Site, 
         "Sat 31 Jan, 04:00 CET to 04:0",
         "NEEDS ATTENTION\n- web2 (container 101 on pve1): rolled back",
         (
-            "Undone: 1 security fix: openssl 3.0.2\n  Fix the problem or hold the update that the reason describes, and "
-            "start the task again.\n"
+            "Undone: 1 security fix: openssl 3.0.2\n  Fix the problem or hold the update that the reason describes, "
+            "and start the task again.\n"
         ),
-        "and order again.\n  /console/orders/",
+        "and start the task again.\n  /console/orders/",
         "- shop (container 103 on pve2): patched unprotected\n  Its storage has no snapshots.",
         "PATCHED\n- web1: rebooted",
         "- 1 security fix: openssl; 1 other update",

@@ -54,7 +54,7 @@ def test_after_failures_in_a_row_batches_wait_and_single_orders_do_not(plane: Pl
     waiting = batched(plane, 1)
     fail(plane)
     assert not began(plane, waiting, FAR)
-    assert "failed 3 times in a row, last with agent_error: r; it is paused until" in plane.row(waiting).reason
+    assert "failed 3 times in a row, most recently with agent_error: r; the node is paused" in plane.row(waiting).reason
     assert began(plane, plane.place(FAR, "lxc:2"), FAR)
 
 
@@ -72,7 +72,7 @@ def test_one_trial_order_after_the_pause_closes_or_reopens_the_breaker(plane: Pl
     plane.now += PAUSE
     assert began(plane, first, FAR)
     assert not began(plane, second, FAR)
-    assert "another order is tried" in plane.row(second).reason
+    assert "another task is tried" in plane.row(second).reason
     claimed(plane, first, FAR)
     assert began(plane, second, FAR)
     claimed(plane, second, FAR)

@@ -211,7 +211,7 @@ def test_an_order_visits_no_node_twice(cluster):
     cluster.migrate()
     assert cluster.order(key).agent_id == "agent-pve2"
     cluster.migrate("pve1")
-    assert cluster.order(key).reason.endswith("away and back while it waited. Order again.")
+    assert cluster.order(key).reason.endswith("away and back while the task was waiting. Start the task again.")
 
 
 def test_a_reading_from_before_the_migration_takes_no_order_back(cluster):

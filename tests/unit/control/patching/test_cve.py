@@ -65,7 +65,9 @@ def test_cve_rollout_patches_only_exposed_targets_with_the_fixing_packages(site:
     terms = {"policy": {"mode": "apply", "cves": ["cve-2099-0001"], "probes": [{"kind": "tcp", "port": 80}]}}
     plan = site.plan(**terms, rings=CANARY)
     assert {package.name: names for package, names in plan.packages().items()} == {"tls": ["db", "mail"]}
-    assert [(item.name, "unknown whether it is exposed" in item.reason) for item in plan.skipped] == [("wiki", True)]
+    assert [(item.name, "unknown whether the target is exposed" in item.reason) for item in plan.skipped] == [
+        ("wiki", True)
+    ]
     key = site.sim.start(**terms)
     site.sim.run()
     assert {name: request["only"] for name, request in applied(site).items()} == {"db": ["tls"], "mail": ["tls"]}

@@ -70,7 +70,7 @@ def test_the_tag_excludes_in_any_case_and_outlasts_include(sim: SimulatedFleet) 
 def test_an_exclusion_that_ends_before_the_next_run_is_not_in_its_preview(sim: SimulatedFleet) -> None:
     end = sim.now + timedelta(minutes=1)
     said(f"guest exclude shop --until {end.isoformat()}")
-    assert "Left alone" not in said("schedule preview week")
+    assert "Not patched by nanny-ops" not in said("schedule preview week")
     assert sim.database.read_now(lambda tx: left_alone.excluded(tx, [TEAM], sim.now)) == {"guest-110"}
     sim.run(61)
     assert "shop" in run_week(sim)

@@ -171,7 +171,7 @@ def test_forecast_warns_when_the_selection_became_empty(node: ScheduledFleet) ->
         (ROOT | {"ha_state": "freeze"}, PREFER, "none", "arm-ha"),
         (ROOT | {"ha_state": "freeze"}, PREFER | {"rollback": "never"}, "snapshot", ""),
         (ROOT | {"ha_state": "started"}, PREFER, "snapshot", ""),
-        (ROOT | {"features": "nesting=1,fuse=1"}, PREFER, "snapshot", "It may use FUSE"),
+        (ROOT | {"features": "nesting=1,fuse=1"}, PREFER, "snapshot", "The container may use FUSE"),
     ],
 )
 def test_forecast_protection_depends_on_the_guest_storages(
@@ -315,14 +315,14 @@ def test_a_large_qcow2_disk_on_a_share_is_a_warning(node: ScheduledFleet, size: 
     make_vm(node, "web1", f"nas:100/vm-100-disk-0.qcow2,size={size}G")
     target = planned(node, policy=PREFER)
     assert target.protection == "snapshot"
-    assert ("stand still for minutes" in target.warning) == warns
+    assert ("freeze for minutes" in target.warning) == warns
 
 
 @pytest.mark.parametrize(
     ("kind", "tmpdir", "last_backup", "protection", "says"),
     [
         ("pbs", False, False, "none", "root file system of pve1 has less than the 61 GiB"),
-        ("pbs", False, True, "backup", "A recent backup stands in."),
+        ("pbs", False, True, "backup", "A recent backup is used instead."),
         ("pbs", True, False, "backup", ""),
         ("nfs", False, False, "backup", ""),
         ("dir", False, False, "backup", "depending on the file system of nas"),

@@ -98,7 +98,7 @@ def test_package_held_since_the_dry_run_is_excluded_from_the_apply(site: Databas
         Difference(name="vim", shown="9", why="exception", reason="breaks the editor")
     ]
     site.write_now(lambda tx: hold_admin.add(tx, PERSON, replace(asked, package="nginx"), now))
-    with pytest.raises(Conflict, match="are now held back"):
+    with pytest.raises(Conflict, match="are now held"):
         placed(site, now, as_shown=shown.id)
 
 
@@ -109,7 +109,7 @@ def test_package_held_since_the_dry_run_is_excluded_from_the_apply(site: Databas
     [
         ({"exclude": ["vim"]}, ValidationFailed, "exclude: is inherited from the dry run"),
         ({"mode": "dry-run"}, ValidationFailed, "for mode apply"),
-        ({"vmid": "102"}, Conflict, "order a dry run of this target"),
+        ({"vmid": "102"}, Conflict, "start a dry run of this target"),
         ({"as_shown": "patch-none"}, NotFound, "patch-none"),
     ],
 )

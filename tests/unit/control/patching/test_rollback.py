@@ -150,7 +150,7 @@ def test_the_console_says_what_is_lost_and_orders_once(fleet: TestClient, consol
     page = preview.replace("/api/", "/console/")
     assert f'href="{page}"' in console.get("/console/guests/guest-100").text
     text = html.unescape(console.get(page).text)
-    assert [words for words in ("lost for good", "started again", "locked (backup)") if words not in text] == []
+    assert [words for words in ("permanently lost", "started again", "locked (backup)") if words not in text] == []
     assert "Roll back and lose" not in sign_in_as(fleet, "viewer").get(page).text
     for _ in range(2):
         answer = submit(console, page, "/console/rollbacks", agent_id="a1", vmid="100", snapshot="nanny-1", key="k")

@@ -55,7 +55,7 @@ def test_no_rollback_is_ordered_to_a_snapshot_that_is_gone(site: Site) -> None:
 
 def test_no_rollback_is_ordered_to_a_snapshot_that_only_looks_like_ours(site: Site) -> None:
     site.lists(100, "nanny-1", "nanny-strange")
-    with pytest.raises(Conflict, match="No known order"):
+    with pytest.raises(Conflict, match="No known task"):
         order(site, "nanny-strange")
 
 

@@ -140,7 +140,7 @@ def test_the_plan_names_what_a_count_removes_and_the_list_names_the_order(
     finish(fleet, place(fleet), "nanny-unproven", release="")
     finish(fleet, place(fleet), "nanny-1")
     finish(fleet, place(fleet), "nanny-2")
-    assert "A good patch removes" not in planned(fleet) + planned(fleet, snapshot_keep=3)
+    assert "A successful patch removes" not in planned(fleet) + planned(fleet, snapshot_keep=3)
     assert "A successful patch removes nanny-1 early, because it keeps only 2 snapshots." in planned(
         fleet, snapshot_keep=2
     )

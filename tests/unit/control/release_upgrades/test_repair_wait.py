@@ -106,7 +106,7 @@ def test_it_outlasts_its_time_limit_and_takes_no_decision_after_its_end(
     later = now + timedelta(hours=6)
     assert change(fleet, lambda tx: leases.sweep(tx, later)) == []
     report_wait(fleet, waiting, now - timedelta(hours=4), 2)
-    assert "its node rolls the guest back" in fleet.post(f"/api/patches/{waiting}/continue").text
+    assert "the node rolls the guest back" in fleet.post(f"/api/patches/{waiting}/continue").text
 
 
 def test_no_decision_is_taken_that_a_silent_agent_would_not_hear(

@@ -58,7 +58,7 @@ def test_past_durations_replace_the_default_estimate(sim: SimulatedFleet) -> Non
     key = sim.start(window=night(sim, 300), select={"names": ["db", "mail"]})
     sim.run()
     assert sim.get(key).counts == {"succeeded": 1, "missed": 1}
-    assert "make the window longer" in sim.targets(key)["mail"].reason
+    assert "extend the window" in sim.targets(key)["mail"].reason
 
 
 def test_until_pauses_and_resume_lifts_it(sim: SimulatedFleet) -> None:

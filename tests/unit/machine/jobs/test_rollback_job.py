@@ -73,7 +73,7 @@ def test_the_guest_is_left_as_it_was_found(tmp_path: Path, state: dict[str, Any]
         ("nanny-1", {"lock": "backup"}, "blocked", "locked (backup)"),
         ("nanny-1", {"quorate": False}, "blocked", "no quorum"),
         ("nanny-1", {"ha": "error"}, "blocked", "--state disabled"),
-        ("nanny-1", {"ha": "migrate"}, "blocked", "HA manager is at work"),
+        ("nanny-1", {"ha": "migrate"}, "blocked", "HA manager is busy"),
         ("nanny-1", {"where": "pve2"}, "target_lost", "pve2"),
     ],
 )
@@ -157,7 +157,7 @@ def test_a_rollback_that_somebody_else_is_making_only_blocks(tmp_path: Path) -> 
 def test_a_guest_is_not_started_under_a_rollback_that_may_still_run(tmp_path: Path) -> None:
     bench = Bench(tmp_path, running=False, lock="rollback")
     Journal(bench.jobs / "r", now).note(guest_ran=True)
-    assert "its end is unknown" in bench.run()[1]
+    assert "its result is unknown" in bench.run()[1]
     assert bench.changes == []
 
 

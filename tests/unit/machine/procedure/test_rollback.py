@@ -161,7 +161,7 @@ def test_a_slow_rollback_is_sent_once_and_followed_to_its_end(tmp_path: Path, se
 
 def test_a_rollback_that_never_ends_is_not_repeated_and_the_start_is_left_for_later(tmp_path: Path) -> None:
     play = Play(tmp_path, PLAN, GuestNode(takes={"vzrollback": 10**6}))
-    with pytest.raises(StepFailed, match="its end is unknown"):
+    with pytest.raises(StepFailed, match="its result is unknown"):
         rollback.roll_back(prepared(play))
     assert (changes(play), pending(play)) == (["rollback"], [101])
 

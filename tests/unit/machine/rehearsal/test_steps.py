@@ -103,7 +103,7 @@ def test_the_result_names_what_needs_the_network_and_asks_no_other_address(tmp_p
     found = rehearsal_of(node.run(plan=Plan(rehearse=True, probes=[remote])))
     assert found.unproven == ["sync.service", "probe tcp db.internal:5432"]
     passed = RehearsalNode(tmp_path / "other").run()
-    assert "It was rehearsed on a clone, which proves nothing about sync.service." in passed.reason
+    assert "The patch was rehearsed on a clone, but sync.service could not be tested there." in passed.reason
 
 
 def test_a_patch_that_breaks_the_clone_leaves_the_original_as_it_was(tmp_path: Path) -> None:
@@ -230,7 +230,7 @@ def test_a_guest_of_ha_is_refused_only_where_the_copy_would_lock_it_for_long(tmp
     for node in (copied, linked):
         node.state.ha["ct:101"] = HaResource("ct:101")
         node.rounds(2)
-    assert_refused(copied, copied.run(), "HA could not recover it")
+    assert_refused(copied, copied.run(), "HA could not recover the guest")
     assert linked.run().outcome == "ok"
 
 

@@ -32,7 +32,7 @@ The schedule patch-night was added. It runs every Saturday at 02:00 (America/Chi
 - The next run is on Saturday, 2026-01-31, from 02:00 to 06:00.
 - To patch: wiki (updates unknown).
 - A reboot follows where the updates require it.
-- No morning report is sent, because no notification has the rule report; an admin can add one.
+- No run report is sent, because no notification has the rule report; an admin can add one.
 Each step: nanny-ops schedule preview patch-night
 """
 

@@ -34,7 +34,7 @@ def test_each_step_is_ticked_off_by_what_has_happened(console: TestClient, fleet
     assert "Your first patch run" not in page  # its last step would repeat that item
     mail = notification_store.Target("n1", TEAM, "mail", rules=["digest"], enabled=True)
     fleet.app.state.control.database.write_now(lambda tx: notification_store.add(tx, mail))
-    assert "morning report is sent by 1 notification" in str(fleet.get("/api/schedules/weekly?preview=true").json())
+    assert "run report is sent by 1 notification" in str(fleet.get("/api/schedules/weekly?preview=true").json())
     fleet.post("/api/schedules/weekly/skip")  # an event, so that the page is read again
     assert "Your first patch run" not in console.get("/console").text
 

@@ -33,7 +33,7 @@ async def test_tonight_becomes_a_one_time_schedule_in_the_nodes_time_zone(site: 
         ("window", "2026-01-31T21:00"),
     ]
     assert "The privileges of jobs on pve1 are unknown." in rows[0]["reason"]
-    assert "may not work as ordered" in site.call("schedule_overview").summary
+    assert "may not work as requested" in site.call("schedule_overview").summary
     assert site.placed("rollout") == []
     site.approve(scan)
     assert [(order.vmid, order.request["mode"]) for order in site.placed("patch") if order.batch_id] == [

@@ -44,7 +44,10 @@ def test_the_review_proposes_a_probe_and_a_backup(console: TestClient, fleet: Te
 
 def test_empty_or_unpatchable_selection_places_no_order(console: TestClient, fleet: TestClient) -> None:
     assert "Select at least one guest." in submit(console, "/console/guests", "/console/batches").text
-    assert "base: It is a template" in submit(console, "/console/guests", "/console/batches", guest="guest-104").text
+    assert (
+        "base: The guest is a template"
+        in submit(console, "/console/guests", "/console/batches", guest="guest-104").text
+    )
     assert fleet.get("/api/patch-batches").json()["total"] == 0
 
 
@@ -78,7 +81,7 @@ def test_the_review_lists_a_held_package_as_left(console: TestClient, fleet: Tes
 def test_the_review_offers_no_patch_of_an_excluded_guest(console: TestClient, fleet: TestClient) -> None:
     fleet.put("/api/proxmox/guests/guest-100/exclusion").raise_for_status()
     page = console.get(review_of_web1(console, fleet)).text
-    assert "web1: It is not patched. It is left alone" in page
+    assert "web1: The guest is not patched. It is excluded" in page
     assert 'value="apply"' not in page
 
 
@@ -101,7 +104,7 @@ def test_the_question_names_a_guest_that_its_schedule_leaves_out(console: TestCl
 def test_the_review_the_batch_and_the_order_show_a_warning_of_the_gate(console: TestClient, fleet: TestClient) -> None:
     fleet.post("/api/schedules", json={"name": "w", "time": "sat 02:00", "min_age_hours": 48}).raise_for_status()
     path = review_of_web1(console, fleet)
-    warning = "Its schedule w waits until a version is"
+    warning = "The schedule w only installs versions that are at least"
     assert warning in console.get(path).text
     assert warning in submit(console, path, f"{path}/review", step="apply", protect="none", seen=1).text
     (patch,) = fleet.get("/api/patches?mode=apply").json()["items"]

@@ -24,8 +24,8 @@ def test_guest_patch_page_defaults_to_snapshot_probe_and_reboot(console: TestCli
 
 def test_it_says_why_a_guest_cannot_be_patched(console: TestClient) -> None:
     page = "/console/guests/guest-104/patch"
-    assert "It cannot be patched now. It is a template" in console.get(page).text
-    assert "Nothing was ordered. It is a template" in submit(console, page, page).text
+    assert "It cannot be patched now. The guest is a template" in console.get(page).text
+    assert "Nothing was ordered. The guest is a template" in submit(console, page, page).text
 
 
 def test_the_checkbox_orders_a_rehearsal(console: TestClient, fleet: TestClient) -> None:

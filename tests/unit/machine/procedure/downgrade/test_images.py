@@ -99,7 +99,7 @@ def test_an_image_goes_back_one_step_only(guest: Guest) -> None:
         ({}, {"patch_ids": ["other"]}, "Another patch"),
         ({"days": 15}, {}, "No container has"),
         ({"runs": OTHER}, {}, "No container has"),
-        ({"system": "b"}, {}, "Another system"),
+        ({"system": "b"}, {}, "replaced by another system"),
         ({"protection": None}, {}, "new snapshot"),
         ({"local": [NEW], "pulled": OTHER}, {}, "another image"),
     ],

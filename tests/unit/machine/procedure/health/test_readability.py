@@ -87,7 +87,7 @@ def test_another_probe_that_could_not_run_is_not_called_unhealthy_before(tmp_pat
     workflow = play.workflow()
     result = workflow.run()
     report = workflow.report(result)
-    assert "unknown, since these probes could not run: unit app.service" in result.reason
+    assert "unknown, because these probes could not run: unit app.service" in result.reason
     assert report.notes == []
     assert report.protection.kept
 

@@ -39,7 +39,7 @@ def finish(judgement: Judgement, results: Iterable[int], guest: Callable[[float,
 def test_one_bad_answer_between_good_ones_is_reported_and_rolls_nothing_back() -> None:
     judgement = watch([200, 502, 200])
     assert judgement.result == "degraded"
-    assert "fails now and then: it gave status 502 at 1 of " in judgement.reason
+    assert "fails intermittently: it gave status 502 in 1 of " in judgement.reason
 
 
 @pytest.mark.parametrize("statuses", [(200, 502), (502, 200), (200, 200, 500)])
