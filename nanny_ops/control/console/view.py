@@ -23,7 +23,7 @@ from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
 from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.protocol import image_name
-from nanny_ops.protocol.logic import schedule_words
+from nanny_ops.protocol.logic import patch_facts, schedule_words
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import noun_for
 
@@ -151,6 +151,7 @@ TEMPLATES.filters.update(
     short=display.short,
     short_digest=image_name.short,
     tone=display.tone,
+    why_skipped=patch_facts.why_skipped,
     words=display.words,
     percent=units.percent,
     release=units.release,

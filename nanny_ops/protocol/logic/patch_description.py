@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Self
 
-from nanny_ops.protocol import result_record
+from nanny_ops.protocol import result_record, search_result
 from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.logic.patch_facts import NAMED, Packages
@@ -26,7 +26,7 @@ from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.updater import spelled_out
-from nanny_ops.protocol.verdict import DOWN, TargetVerdict
+from nanny_ops.protocol.verdict import DOWN, TargetVerdict, VerdictReason
 
 #: The headline of a task that failed, by its outcome; ``{task}`` is ``update``, ``downgrade`` or the like.
 _FAILURES: dict[str, str] = {
@@ -55,7 +55,7 @@ _LATER_FAILURES = {
     "would_not_start": "a service would not start after a reboot",
     "down_after_patch": "the health check failed",
     "wrong_kernel": "the newest kernel does not boot",
-    "health_unknown": "the health check gave no result",
+    "health_unknown": "the health check could not run",
 }
 #: The headline of a rollout's target without a patch, by its state.
 _WITHOUT_PATCH = {"pending": "not started", "missed": "skipped"}
@@ -114,6 +114,10 @@ class Patch:
 def record(patch: Patch, verdict: TargetVerdict, details: ResultRecord) -> ResultRecord:
     """Return the complete record; ``details`` are the failure details for ``verdict``."""
     facts = _facts(patch, verdict)
+    if _is_reboot_unstated(patch, verdict):
+        facts = facts.adding(
+            pending=VerdictReason(code="reboot_required", names=patch.report.reboot_why).record().values("pending")
+        )
     if facts.values("installed"):  # the failure details only count the updates
         details = details.replacing(installed=None)
     return result_record.merged(result_record.of(headline(patch, verdict)), details, facts)
@@ -124,6 +128,12 @@ def without_patch(state: str, outcome: str | None, verdict: TargetVerdict, detai
     has_failed = state in {"failed", "missed"} and outcome and outcome not in GOOD
     words = outcome if outcome and has_failed else _WITHOUT_PATCH.get(state, state)
     return details.replacing(headline(Patch(outcome=words), verdict))
+
+
+def beside_table(record: ResultRecord, changes: Sequence[PackageChange]) -> ResultRecord:
+    """Return the record of a dry run without its list of updates, for a view that shows them in a table."""
+    listed = Packages.of(changes).listed()
+    return record.replacing(pending=[value for value in record.values("pending") if value != listed])
 
 
 def headline(patch: Patch, verdict: TargetVerdict) -> str:
@@ -143,8 +153,16 @@ def headline(patch: Patch, verdict: TargetVerdict) -> str:
         return _FAILURES.get(patch.outcome, "{task} failed").format(task=patch.task) + unchanged
     if verdict.is_at_least("failed"):
         done = "updated" if patch.task == "update" and patch.outcome == Outcome.OK else _done(patch)
-        return f"{done}, but {_later_failure(patch, verdict)}"
+        code = verdict.reasons[0].code if verdict.reasons else "health_unknown"
+        return f"{done}, but {_LATER_FAILURES.get(code, 'the reboot or the health check after it failed')}"
     return _after_search(patch, verdict) or _done(patch) + _reboot(patch, verdict)
+
+
+def _is_reboot_unstated(patch: Patch, verdict: TargetVerdict) -> bool:
+    """Return whether a reboot is required that the verdict omits, as for a dry run or a failed script."""
+    is_stated = verdict.reason("reboot_required", "next_boot", "queued", "running") is not None
+    is_void = patch.rebooted_since or patch.report.found == "stopped" or _is_rolled_back(patch, verdict)
+    return bool(patch.report.reboot_required) and not (is_stated or is_void or verdict.level in DOWN)
 
 
 def _is_rolled_back(patch: Patch, verdict: TargetVerdict) -> bool:
@@ -152,25 +170,12 @@ def _is_rolled_back(patch: Patch, verdict: TargetVerdict) -> bool:
     return has_reason or patch.outcome == Outcome.ROLLED_BACK or bool(patch.report.rolled_back)
 
 
-def _later_failure(patch: Patch, verdict: TargetVerdict) -> str:
-    code = verdict.reasons[0].code if verdict.reasons else "health_unknown"
-    if code == "health_unknown" and any(one.stage == "before" and one.healthy is None for one in patch.report.probes):
-        return "the health check could not run"
-    return _LATER_FAILURES.get(code, "the reboot or the health check after it failed")
-
-
 def _after_search(patch: Patch, verdict: TargetVerdict) -> str:
     """Return the headline of a patch that succeeded after a failure in the same run; empty for any other patch."""
     if guilty := patch.report.mended_by():
         return f"updated, then {spelled_out(guilty[0].name)} was downgraded after a failure"
     search = verdict.search
-    if search is None or not (search.rollbacks or search.held):
-        return ""
-    held = first_of([spelled_out(one.name) for one in search.held], 2)
-    if not search.kept:
-        return "rolled back after a failed update" if search.rollbacks else f"not updated; {held} held after a failure"
-    done = f"updated without {held}" if held else "updated"
-    return f"rolled back, then {done}" if search.rollbacks else f"{done} after a failed test installation"
+    return search_result.headline(search) if search is not None and (search.rollbacks or search.held) else ""
 
 
 def _reboot(patch: Patch, verdict: TargetVerdict) -> str:
@@ -187,7 +192,7 @@ def _done(patch: Patch) -> str:
         return "versions installed for a step of the search"
     if patch.downgrade is not None:
         names = first_of(patch.downgrade.packages, 3)
-        return f"{names} downgraded" if patch.outcome == Outcome.OK else "nothing to downgrade"
+        return f"downgraded {names}" if patch.outcome == Outcome.OK else "nothing to downgrade"
     if patch.is_dry_run:
         return _pending(patch.changes) if patch.changes else _nothing(patch.report)
     has_changed = patch.outcome == Outcome.OK or bool(patch.kept)

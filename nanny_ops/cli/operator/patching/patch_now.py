@@ -44,7 +44,7 @@ from nanny_ops.protocol.rollout import (
     RolloutTarget,
 )
 
-DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the probes."}
+DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the health check."}
 #: The options that the short help only names.
 MORE = "More"
 CHECKING = "Checking for updates."
@@ -62,32 +62,37 @@ ExcludeGuest = Annotated[
     list[str] | None, typer.Option(metavar="GUEST", help="With --all or --tag: not this guest.", rich_help_panel=MORE)
 ]
 IgnoreExclusion = Annotated[
-    bool, typer.Option("--ignore-exclusion", help="Patch a guest that is left alone, this time.", rich_help_panel=MORE)
+    bool, typer.Option("--ignore-exclusion", help="Patch an excluded guest this once.", rich_help_panel=MORE)
 ]
 AcceptLoss = Annotated[
-    bool, typer.Option("--accept-loss", help="What an earlier patch broke needs no repair.", rich_help_panel=MORE)
+    bool, typer.Option("--accept-loss", help="Accept a failure that an earlier patch caused.", rich_help_panel=MORE)
 ]
 Rehearse = Annotated[
-    bool, typer.Option("--rehearse", help="Try it on a clone of each container first.", rich_help_panel=MORE)
+    bool, typer.Option("--rehearse", help="Test the updates on a clone of each container first.", rich_help_panel=MORE)
 ]
 Names = Annotated[list[str] | None, typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")]
-Careful = Annotated[bool, typer.Option("--careful", help="Add a schedule's canary, search, recheck and report.")]
+Careful = Annotated[
+    bool, typer.Option("--careful", help="Add a canary, bisection, a second health check and a report.")
+]
 Tags = Annotated[
     list[str] | None, typer.Option("--tag", help="Guests with this tag; implies --careful.", rich_help_panel=MORE)
 ]
 Quiet = Annotated[
-    bool, typer.Option("--quiet", help="With --careful: silent unless a guest needs attention.", rich_help_panel=MORE)
+    bool,
+    typer.Option("--quiet", help="With --careful: print nothing unless a guest needs attention.", rich_help_panel=MORE),
 ]
 Recheck = Annotated[
     int | None,
     duration(
-        f"With --careful: time until the recheck, by default {careful.SCHEDULE['recheck_minutes']}m; 0 for none.",
+        f"With --careful: delay of the second health check; default {careful.SCHEDULE['recheck_minutes']}m, 0 for none.",
         unit="m",
         high=MAX_RECHECK_MINUTES,
         rich_help_panel=MORE,
     ),
 ]
-Rollback = Annotated[str, choice(("auto", "never"), "Whether a broken guest is rolled back", rich_help_panel=MORE)]
+Rollback = Annotated[
+    str, choice(("auto", "never"), "Whether to roll back after a failed health check", rich_help_panel=MORE)
+]
 
 
 @dataclass(frozen=True)
@@ -126,9 +131,10 @@ def now(
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
-    """Patch guests safely; 'now' may be left out.
+    """Patch guests with snapshot, health check and rollback; 'now' is optional.
 
-    It makes a snapshot or backup, rolls back if a service fails, and reboots if that is required. It asks first.
+    After a confirmation, each guest gets a snapshot or backup and its updates. The guest is rolled back if the health
+    check fails, and rebooted if an update requires a reboot.
     """
     names, tags = patch_choice.split_values(names) or names or [], patch_choice.split_values(tags)
     if sum(map(bool, (names, tags, everything))) != 1 or (host and not names):
@@ -165,15 +171,19 @@ def _check_options(manner: _Manner, *, is_careful: bool, dry_run: bool, accept_l
     """Raise SettingsError for options that do not go together."""
     if (manner.as_json or manner.quiet) and not (manner.yes or dry_run):
         option = "--json" if manner.as_json else "--quiet"
-        raise SettingsError(f"With {option} nothing is asked; give --yes, or --dry-run.")
+        raise SettingsError(f"{option} cannot ask for confirmation; add --yes or --dry-run.")
     if manner.quiet and not is_careful:
-        raise SettingsError("--quiet is for a patch that nobody watches; add --careful.")
+        raise SettingsError("--quiet requires --careful.")
     if recheck is not None and not is_careful:
-        raise SettingsError("Only a careful patch has a recheck; add --careful.")
+        raise SettingsError("--recheck requires --careful.")
     if is_careful and accept_loss:
-        raise SettingsError("Accept a loss by itself, with 'nanny-ops patch GUEST --accept-loss'.")
+        raise SettingsError(
+            "--accept-loss cannot be combined with --careful; run 'nanny-ops patch GUEST --accept-loss'."
+        )
     if is_careful and manner.fail_on:
-        raise SettingsError("A careful patch fails exactly if a guest needs attention; leave --fail-on out.")
+        raise SettingsError(
+            "--fail-on cannot be combined with --careful, which fails whenever a guest needs attention."
+        )
 
 
 def _selection(targets: list[Target], tags: list[str], left_out: dict[str, Any]) -> dict[str, Any]:
@@ -296,8 +306,8 @@ def _why_not(left_out: dict[str, Any]) -> str:
     """Return why a target cannot be patched, without the advice to change a selection that nobody has typed."""
     reason = left_out["reason"]
     if "start_stopped" in reason:  # that is the name in the API
-        reason = "It is not running; start it, or add --start-stopped."
-    return f"{left_out['name']} is left out: {reason}"
+        reason = "The guest is not running; start it, or add --start-stopped."
+    return f"{left_out['name']} is skipped: {reason}"
 
 
 def _confirm(plan: RolloutPlan, targets: list[Target], *, yes: bool) -> None:
@@ -321,13 +331,13 @@ def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
 def _how_to_install(plan: RolloutPlan) -> list[str]:
     """Return a line with the option that installs the suspects which a plan leaves; none if it leaves none."""
     names = ",".join(plan.held_suspects())
-    return [f"To try what is held back, add --include-held {shlex.quote(names)}."] if names else []
+    return [f"To install the held updates anyway, add --include-held {shlex.quote(names)}."] if names else []
 
 
 def _not_included(order: PatchOperation | None, patterns: list[str]) -> list[str]:
     """Return a warning for each package that --include-held names in vain."""
     return [
-        f"--include-held has no effect on {one.name}, which is {one.why} in the package manager; end that there."
+        f"--include-held has no effect on {one.name}, which is {one.why} in the package manager; undo that first."
         for one in (order.report.left if order and order.report else ())
         if one.why in BY_PACKAGE_MANAGER and any(fnmatchcase(one.name, pattern) for pattern in patterns)
     ]
@@ -356,7 +366,7 @@ def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) 
                     shown[target.target, target.node] = line
             if state in SETTLED_STATES:
                 break
-        return client.rollout_targets(rollout_id, count)
+        return client.rollout_targets(rollout_id, count, records="true")
 
 
 def _report(
@@ -372,10 +382,10 @@ def _report(
     rows = [{**asdict(one), "order": order and asdict(order)} for one, order in results]
     if not manner.as_json:
         for one, order in results:
-            patch_result.show_ending(_ending(_label(targets, one), one, order, _held_back(next_patch, one)))
+            patch_result.show_target(_label(targets, one), one, order, _held_back(next_patch, one))
             warn(*_not_included(order, policy["include_held"]))
             if one.condition and one.condition.state == "regressed":
-                warn(f"{one.name} {one.condition.words}; 'nanny-ops status' says what fails.")
+                warn(f"{one.name} {one.condition.words}; 'nanny-ops status' shows the failure.")
             if order and order.report and order.report.regression_check:
                 print_lines(_findings(one, order.report.regression_check), err=True)
     elif len(targets) == 1:
@@ -390,9 +400,9 @@ def _findings(target: RolloutTarget, check: RegressionCheck) -> list[str]:
     lines = []
     if target.condition and target.condition.has_failure:
         failing = [one.text for one in check.regressions if one.state == FAILS]
-        lines += [*failing[:3], f"{target.name} {target.condition.words}; 'nanny-ops status' lists it."]
+        lines += [*failing[:3], f"{target.name} {target.condition.words}; 'nanny-ops status' shows the details."]
     elif check.regressions and not any(one.is_open for one in check.regressions):
-        lines.append("The failure that an earlier check found has ended.")
+        lines.append("The failure that monitoring found earlier is resolved.")
     return [*lines, *check.unwatched]
 
 
@@ -409,14 +419,16 @@ def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: boo
             elif accepts_loss and (target.target, target.name) in failing:
                 lines.append(f"The failure of {target.name} is accepted.")
             elif accepts_loss:
-                lines.append(f"{target.name} had no loss to accept.")
+                lines.append(f"{target.name} had no failure to accept.")
         elif accepts_loss:
-            lines.append(f"The earlier loss of {target.name} is accepted, and needs no repair.")
+            lines.append(f"The earlier failure of {target.name} is accepted, and needs no repair.")
         elif target.needs_repair:
-            lines.append(f"{target.name} still needs repair: what an earlier patch broke was not seen to work.")
-            lines.append("'nanny-ops status' names the loss. If it is fine as it is, add --accept-loss.")
+            lines.append(
+                f"{target.name} still needs repair: the failure from an earlier patch is not verified as fixed."
+            )
+            lines.append("'nanny-ops status' shows the failure. To accept the current state, add --accept-loss.")
         else:
-            lines.append(f"{target.name} needs no repair any more.")
+            lines.append(f"{target.name} no longer needs repair.")
     return lines
 
 
@@ -436,21 +448,6 @@ def _label(targets: list[Target], ended: RolloutTarget) -> str:
     if len(targets) == 1:
         return targets[0].on(ended.node).label
     return printable(f"{ended.target.partition(':')[2]} {ended.name} on {ended.node}")
-
-
-def _ending(
-    label: str, ended: RolloutTarget, order: PatchOperation | None, held_back: list[str]
-) -> patch_result.Ending:
-    return patch_result.Ending(
-        label=label,
-        outcome=(ended.outcome or ended.state) if ended.state != "pending" else "stopped before its end",
-        reason=ended.reason,
-        verdict=ended.verdict,
-        order=order,
-        step=ended.step,
-        rebooted=ended.state == "succeeded" and "reboot" in ended.orders,
-        held_back=held_back,
-    )
 
 
 def _code(ended: RolloutTarget, order: PatchOperation | None) -> int:

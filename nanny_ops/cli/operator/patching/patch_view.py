@@ -1,4 +1,4 @@
-"""Follow a patch order on the terminal and print its summary."""
+"""Follow a patch task on the terminal, and print its details."""
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
@@ -8,13 +8,17 @@ from typing import Any
 import typer
 
 from nanny_ops.cli.operator.agents import agent as agents
-from nanny_ops.cli.operator.patching import readiness_view
+from nanny_ops.cli.operator.patching import patch_result, readiness_view
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live
 from nanny_ops.cli.operator.support.live import follow as live_follow
 from nanny_ops.cli.operator.support.name_lookup import Places
+from nanny_ops.cli.terminal.record_view import print_record
 from nanny_ops.cli.terminal.table import age, is_window, moment, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import label
 from nanny_ops.client import Client
+from nanny_ops.protocol import record_text
+from nanny_ops.protocol.logic import patch_description
+from nanny_ops.protocol.logic.patch_facts import why_skipped
 from nanny_ops.protocol.logic.progress import Meter, planned
 from nanny_ops.protocol.operation import GOOD, Outcome, Status
 from nanny_ops.protocol.patch import PatchOperation
@@ -41,7 +45,45 @@ SKIPPED_COLUMNS = {
     "why": "why",
     "because": "reason",
 }
-_WHY_LEFT = {"exception": "held back", "node": "too new for the node"}
+#: The keys of piped output whose facts the record has.
+_IN_RECORD = frozenset(
+    {
+        "where",
+        "status",
+        "outcome",
+        "result",
+        "verdict",
+        "reason",
+        "what to do",
+        "pins",
+        "explanation",
+        "earlier failure",
+    }
+    | {"rolled back", "needs a reboot", "lost since the patch", "also noticed", "repaired", "restarted"}
+    | {"to be restarted", "new files beside", "proves nothing about", "clone left", "application not asked"}
+    | {"containers", "applications"}
+)
+#: The labels that a terminal shows for keys of piped output.
+_LABELS = {
+    "order": "task",
+    "what": "type",
+    "where": "target",
+    "target": "lock",
+    "as shown by": "based on dry run",
+    "closes": "fixes",
+    "without": "excluded",
+    "held back": "holds",
+    "protect": "protection",
+    "waits": "waiting",
+    "took": "duration",
+    "ordered": "created",
+    "lapses": "expires",
+    "asked": "tested with a request",
+    "only seen running": "running, but not tested",
+    "not refreshed": "repositories not refreshed",
+    "unhealthy": "failed probes",
+    "target now": "state afterwards",
+}
 #: How many texts of saved evidence are printed, and how many lines of each.
 EVIDENCE_TEXTS, EVIDENCE_LINES = 3, 12
 
@@ -49,7 +91,7 @@ EVIDENCE_TEXTS, EVIDENCE_LINES = 3, 12
 def watch(
     client: Client, operation: PatchOperation, *, as_json: bool, with_output: bool = True, until_wait: bool = False
 ) -> tuple[PatchOperation, str]:
-    """Show an order live on stderr, and return it at its end, with the name of its target.
+    """Show a task live on stderr, and return it at its end, with the name of its target.
 
     With ``as_json`` each event is a line of JSON on stdout; the last one holds the order. With ``until_wait`` an
     upgrade is returned as soon as it waits for a repair.
@@ -75,7 +117,7 @@ def watch(
 
 
 def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
-    """Show an order live, and then all of its fields; the exit code is 1 if it did not succeed."""
+    """Show a task live, and then all of its fields; the exit code is 1 if it did not succeed."""
     ended, where = watch(client, operation, as_json=as_json)
     if not as_json:
         show_order(ended, as_json=False, where=where)
@@ -84,17 +126,19 @@ def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
 
 
 def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> None:
-    """Print an order with its changed and skipped packages; ``where`` is its target's display name."""
+    """Print a task with its changed and skipped packages; ``where`` is its target's display name.
+
+    A terminal gets the record first, and only the details that the record lacks. A pipe gets the released keys.
+    """
     if operation.outcome in GOOD and operation.condition and operation.condition.has_fault:
-        warn(f"The target's condition is now: {operation.condition.words}. 'nanny-ops status' says what to do.")
+        warn(f"Current health status of the target: {operation.condition.words}. See 'nanny-ops status'.")
     if as_json:
         show_one(asdict(operation), as_json=True)
         return
     packages = [asdict(package) for package in operation.package_list or []]
-    show_one({**summary(operation), **({"where": where} if where else {})}, as_json=False)
+    _show_fields(operation, where)
     if operation.report is not None:
-        is_explained = bool(operation.verdict and operation.verdict.breakage)
-        _show_report(operation.report, is_explained=is_explained, is_rebooted=operation.rebooted_since)
+        _show_skipped(operation.report, is_downgrade=operation.downgrade is not None)
     if packages:
         print()
         show(packages, PACKAGES, as_json=False, title=_title(operation))
@@ -114,8 +158,37 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         )
     if operation.report is not None and (upgrade := operation.report.release_upgrade):
         refusals = upgrade.readiness.refusals(upgrade.overridden) if upgrade.readiness else []
-        for line in (*readiness_view.check_lines(refusals), *readiness_view.check_lines(upgrade.to_do, "Left to do")):
+        for line in (
+            *readiness_view.check_lines(refusals),
+            *readiness_view.check_lines(upgrade.to_do, "Manual steps" if is_window() else "Left to do"),
+        ):
             print(line)
+
+
+def _show_fields(operation: PatchOperation, where: str) -> None:
+    main = {**summary(operation), **({"where": where} if where else {})}
+    details = _report_fields(operation) if operation.report is not None else {}
+    if is_window() and operation.finished_at is not None:
+        record = patch_result.record_of(operation)
+        print_record(main["where"], patch_description.beside_table(record, operation.package_list or ()))
+        print()
+        said = "\n".join(record_text.labelled(record)).casefold()
+        notes = [note for note in (operation.report.notes if operation.report else ()) if _is_new(note, said)]
+        main, details = (_without(fields, _IN_RECORD) for fields in (main, details | {"notes": "\n".join(notes)}))
+    if is_window():
+        main, details = ({_LABELS.get(key, key): value for key, value in one.items()} for one in (main, details))
+    show_one(main, as_json=False)
+    if any(value not in (None, "", []) for value in details.values()):
+        print()
+        show_one(details, as_json=False)
+
+
+def _is_new(note: str, said: str) -> bool:
+    return note.removesuffix(".").casefold() not in said
+
+
+def _without(fields: Mapping[str, Any], keys: frozenset[str]) -> dict[str, Any]:
+    return {key: value for key, value in fields.items() if key not in keys}
 
 
 def _show_images(report: PatchReport, *, is_downgrade: bool) -> None:
@@ -137,7 +210,7 @@ def _show_evidence(evidence: Sequence[SavedEvidence]) -> None:
         print()
         show_one({"evidence": f"{saved.subject}: {label(saved.kind)}", "says": "\n".join(shown)}, as_json=False)
     if evidence[EVIDENCE_TEXTS:] or any(saved.lines()[EVIDENCE_LINES:] for saved in evidence):
-        print("\n--json has all of the evidence.")
+        print("\nAdd --json to see the complete logs.")
 
 
 def _title(operation: PatchOperation) -> str:
@@ -151,7 +224,7 @@ def _title(operation: PatchOperation) -> str:
 
 
 def summary(operation: PatchOperation) -> dict[str, Any]:
-    """Return the main fields of an order; --json has the rest."""
+    """Return the main fields of a task; --json has the rest."""
     kind, _, vmid = operation.target.partition(":")
     place = {"lxc": f"container {vmid}", "qemu": f"virtual machine {vmid}"}.get(kind, "the host itself")
     ended, verdict = operation.finished_at is not None, operation.verdict
@@ -183,6 +256,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         **({"warnings": " ".join(operation.warnings)} if operation.warnings else {}),
         "no contact": _silence(operation),
         "outcome": operation.outcome,
+        "result": operation.record.headline if operation.record else None,
         "verdict": "\n".join([verdict.level, *judged]) if verdict and judged else None,
         "reason": None if is_reason_said else operation.reason,
         "failure": wait and "\n".join(wait.failure),
@@ -236,18 +310,20 @@ def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
     return Outcome(operation.outcome).remedy.replace("ORDER", operation.id).replace("`", "'")
 
 
-def _show_report(report: PatchReport, *, is_explained: bool, is_rebooted: bool) -> None:
-    """Print the parts of a job's report that are not empty, except its packages.
+def _report_fields(operation: PatchOperation) -> dict[str, Any]:
+    """Return the parts of a job's report, except its packages.
 
     If the verdict has explained what broke, the probes and steps that found it are only named.
     """
+    report, is_rebooted = operation.report or PatchReport(), operation.rebooted_since
+    is_explained = bool(operation.verdict and operation.verdict.breakage)
 
     def failures(found: Iterable[ProbeResult | Step]) -> list[str]:
         return [item.name if is_explained else f"{item.name}: {item.reason}" for item in found]
 
     shield = report.protection
     unhealthy = failures(probe for probe in report.probes if probe.healthy is False)
-    fields = {
+    return {
         "protected by": _shield(shield) if shield and shield.kind != "none" else None,
         "not protected": shield.why_not if shield else None,
         "rolled back": report.rolled_back,
@@ -270,18 +346,18 @@ def _show_report(report: PatchReport, *, is_explained: bool, is_rebooted: bool) 
         "applications": _applications(report),
         "notes": ("\n" if is_window() else " ").join(report.notes),
     }
-    if any(value not in (None, "", []) for value in fields.values()):
-        print()
-        show_one(fields, as_json=False)
-    if report.left:
-        print()
-        left = [replace(one, why=why_left(one.why)) for one in report.left] if is_window() else report.left
-        show([asdict(package) for package in left], SKIPPED_COLUMNS, as_json=False, title="Packages left")
 
 
-def why_left(code: str) -> str:
-    """Return in words why a package was left."""
-    return _WHY_LEFT.get(code) or code.replace("_", " ")
+def _show_skipped(report: PatchReport, *, is_downgrade: bool) -> None:
+    left, title = report.left, "Packages left"
+    if is_window():  # a downgrade selects no update, which is no reason to list them all
+        left = [
+            replace(one, why=why_skipped(one.why)) for one in left if not (is_downgrade and one.why == "not_selected")
+        ]
+        title = "Packages skipped"
+    if left:
+        print()
+        show([asdict(package) for package in left], SKIPPED_COLUMNS, as_json=False, title=title)
 
 
 def _applications(report: PatchReport) -> list[str]:
@@ -305,25 +381,25 @@ def _shield(shield: Protection) -> str:
 def _silence(operation: PatchOperation) -> str | None:
     if operation.silent_since is None:
         return None
-    return f"its agent has not responded since {moment(operation.silent_since)} UTC; the script may still be running"
+    return f"the agent has not responded since {moment(operation.silent_since)} UTC; the script may still be running"
 
 
 def kept(operation: PatchOperation) -> str | None:
-    """Describe until when an ended order holds its target, and how to release it."""
+    """Describe until when an ended task holds its target, and how to release it."""
     held = operation.holds_until
     if operation.finished_at is None or held is None or parse_stamp(held) <= now():
         return None
     return (
-        f"kept from other orders until its agent confirms the script's exit, or {moment(held)} UTC; "
-        f"if nothing runs there any more, 'nanny-ops patch release {operation.id}' releases it"
+        f"locked for other tasks until the agent confirms that the script has exited, or until {moment(held)} UTC; "
+        f"if the script no longer runs, 'nanny-ops patch release {operation.id}' removes the lock"
     )
 
 
 def idle_notice(operation: PatchOperation, agent: Mapping[str, Any]) -> str:
-    """Return the notice that the agent has not fetched an order, with the agent's state and what to do."""
+    """Return the notice that the agent has not fetched a task, with the agent's state and what to do."""
     seen = f"last seen {age(agent['last_seen'])}" if agent["last_seen"] else "never seen"
     return (
-        f"Waiting: agent {agent['hostname']} has not fetched this order yet ({agents.state(agent)}, {seen}); "
-        f"is 'nanny-agent run' running there? It may begin until {moment(operation.expires_at)} UTC. "
-        f"Ctrl-C only stops waiting; 'nanny-ops patch cancel {operation.id}' cancels the order."
+        f"Waiting: agent {agent['hostname']} has not fetched this task yet ({agents.state(agent)}, {seen}); "
+        f"check that 'nanny-agent run' is running there. The task expires at {moment(operation.expires_at)} UTC. "
+        f"Ctrl-C only stops waiting; 'nanny-ops patch cancel {operation.id}' cancels the task."
     )

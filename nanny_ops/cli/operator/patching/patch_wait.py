@@ -123,7 +123,7 @@ def report_if_interrupted(command: str) -> Iterator[None]:
     try:
         yield
     except KeyboardInterrupt:
-        typer.echo(f"It keeps running; see '{command}'.", err=True)
+        typer.echo(f"The task keeps running; see '{command}'.", err=True)
         raise typer.Exit(INTERRUPTED) from None
     except NannyError as error:
         typer.echo(f"{printable(error.message)} The result is unknown; see '{command}'.", err=True)

@@ -212,7 +212,7 @@ def _follow(client: Client, order: PatchOperation, wanted: Collection[str], *, n
         print_lines(wait.failure, indent=2)
         print_lines(wait.advice(ended.vmid))
     elif not as_json:
-        patch_result.show_ending(patch_result.of_order(where, ended))
+        patch_result.show_task(where, ended)
     if ended.outcome not in wanted:
         raise typer.Exit(1)
 

@@ -1,4 +1,4 @@
-"""Orders of every kind: list, watch, cancel."""
+"""Tasks of every kind: list, watch, cancel."""
 
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
@@ -20,9 +20,9 @@ from nanny_ops.control.orders.pages import patch_result
 from nanny_ops.control.orders.pages.output import read_progress
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.release_upgrades import api as release_upgrade_api
+from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -79,7 +79,7 @@ Wanted = Annotated[OrderQuery, Depends(_read_query)]
 
 
 @router.get("/orders")
-@directory.page("Orders", "concepts#words", also="history")
+@directory.page("Tasks", "concepts#words", also="history orders")
 async def list_orders(visit: AsVisit, paging: Paging, query: Wanted) -> Response:
     """Show orders, newest first."""
     wanted = query.for_visit(visit)
@@ -88,14 +88,16 @@ async def list_orders(visit: AsVisit, paging: Paging, query: Wanted) -> Response
 
 
 @router.get("/orders/list.csv")
-@directory.action("Export orders", "/console/orders", role="viewer", also="download csv history")
+@directory.action("Export tasks", "/console/orders", role="viewer", also="download csv history")
 async def download_orders(visit: AsVisit, query: Wanted) -> Response:
     """Download all orders that match, newest first."""
     wanted = query.for_visit(visit)
 
     def read(tx: Tx) -> list[order_history.NamedOrder]:
         if (total := order_history.page(tx, wanted, 1)[1]) > MAX_ROWS:
-            raise ValidationFailed(f"{total:,} orders match, and a file has at most {MAX_ROWS:,}; choose fewer days.")
+            raise ValidationFailed(
+                f"{total:,} tasks match, but a file can hold at most {MAX_ROWS:,}; choose fewer days."
+            )
         return order_history.page(tx, wanted, MAX_ROWS)[0]
 
     return csv_file("orders", COLUMNS, map(_row, await visit.control.database.read(read)))
@@ -109,7 +111,7 @@ def _row(row: order_history.NamedOrder) -> tuple[object, ...]:
 
 
 @router.get("/orders/{order_id}")
-@directory.page("Order", "reference/outcomes")
+@directory.page("Task", "reference/outcomes")
 async def show_order(visit: AsVisit, order_id: str) -> Response:
     """Show an order while it runs, and its result."""
     order = await visit.control.database.read(lambda tx: order_service.get(tx, visit.person, order_id))
@@ -118,7 +120,7 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
 
     def read(tx: Tx) -> dict[str, Any]:
         (row,) = order_history.with_names(tx, [order])
-        detail = patch_kind.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
+        detail = target_record.patch_in_detail(tx, order, visit.now) if order.kind == "patch" else None
         common: dict[str, Any] = {"row": row, "patch": detail, "is_by_hand": _is_by_hand(tx, order)}
         if detail is None:
             return common | {"left": [], "head": None}
@@ -147,7 +149,7 @@ async def download_packages(visit: AsVisit, order_id: str) -> Response:
 
 
 @router.post("/orders/{order_id}/cancel")
-@directory.action("Cancel an order", "/console/orders?state=open")
+@directory.action("Cancel a task", "/console/orders?state=open")
 async def cancel_order(visit: AsVisit, order_id: str) -> Response:
     """Cancel an order."""
     await order_api.cancel_order_as(visit.control, visit.person, order_id)
@@ -163,7 +165,7 @@ async def continue_upgrade(visit: AsVisit, order_id: str) -> Response:
 
 
 @router.post("/orders/{order_id}/rollback")
-@directory.action("Roll back an upgrade that waits", "/console/orders?state=open")
+@directory.action("Roll back an upgrade that is waiting for a repair", "/console/orders?state=open")
 async def roll_back_upgrade(visit: AsVisit, order_id: str) -> Response:
     """Roll back a release upgrade that waits for a repair."""
     await release_upgrade_api.roll_back_release_upgrade(order_id, visit.person, visit.control)

@@ -61,7 +61,7 @@ async def read_progress(visit: Visit, order: StoredOrder) -> Progress:
                 if (tail := await _read_tail(visit, order, stream)).text:
                     progress.outputs.append(tail)
         except Forbidden:
-            progress.refusal = "Reading the output needs the role operator."
+            progress.refusal = "You need the operator role to read the output."
         except NotFound as error:
             progress.refusal = error.message if order.outputs_dropped_at else ""
     for line in (line for tail in progress.outputs for line in tail.text.splitlines()):

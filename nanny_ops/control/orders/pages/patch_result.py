@@ -1,4 +1,4 @@
-"""What the page of a patch says first: the state of its target, what followed the order, and the way back."""
+"""The head of the page of a patch: its record, the tasks that followed, and the buttons."""
 
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -8,20 +8,19 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.orders.pages import patch_facts
-from nanny_ops.control.orders.pages.patch_facts import Fact
+from nanny_ops.control.orders.pages import since_patch
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.logic import health
+from nanny_ops.protocol import result_record
+from nanny_ops.protocol.logic import health, patch_description
 from nanny_ops.protocol.patch import PatchOperation
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.verdict import TargetVerdict
 
-INSTALLED = "The updates are installed."
-UNCHECKED = "No health check has compared its services."
-_DOING = {"reboot": "The updates are installed, and a reboot follows.", "probe": "Its services are being checked."}
+_DOING = {"reboot": "Updates installed; a reboot follows", "probe": "Updates installed; the health check is running"}
 
 #: The names that options of a patch have in the form of a guest, where they differ.
 _FORM_FIELDS = {"update_images": "images", "run_updaters": "updaters"}
@@ -36,7 +35,7 @@ class PatchResult:
     later: dict[str, str]
     tone: str = "plain"
     title: str = ""
-    facts: list[Fact] = field(default_factory=list)
+    record: ResultRecord = field(default_factory=ResultRecord)
     #: The snapshot that the person may roll back to.
     snapshot_id: str = ""
     #: The number of updates that a patch without the suspects installs, and the query of the form that starts it.
@@ -51,17 +50,23 @@ def read(tx: Tx, person: Person, order: StoredOrder, patch: PatchOperation, now:
     verdict = rollout_verdict.of(target) if target and later else patch.verdict
     result = PatchResult(verdict=verdict, later=later)
     if target and patch.finished_at and target.state in {"pending", "running"} and target.step in _DOING:
-        facts = [Fact("Waiting", [target.reason])] if target.reason else []
-        return replace(result, tone="busy", title=_DOING[target.step], facts=facts)
+        return replace(result, tone="busy", title=_DOING[target.step], record=result_record.of(status=target.reason))
+    if verdict is None or patch.record is None:
+        return result
+    record = patch_description.beside_table(patch.record, patch.package_list or ())
     result = replace(result, snapshot_id=_snapshot_id(tx, person, order, verdict, now))
-    if verdict and verdict.reasons and verdict.tone in {"bad", "warn"}:
+    if verdict.tone in {"bad", "warn"}:
+        record = record.adding(status=since_patch.status(tx, order, verdict))
         if verdict.breakage and order.team_id in person.teams_as("operator"):
             result = _with_remainder(tx, order, result)
-        facts = patch_facts.of_trouble(tx, order, patch, verdict, has_button=bool(result.others))
-        return replace(result, tone=verdict.tone, title=patch_facts.title(verdict), facts=facts)
-    if verdict and verdict.level == "success" and verdict.changed and patch.mode == "apply":
-        return _as_success(result, patch, target)
-    return result
+    title = phrases.sentence(record.headline).removesuffix(".")
+    return replace(result, tone=_tone(patch, verdict), title=title, record=record)
+
+
+def _tone(patch: PatchOperation, verdict: TargetVerdict) -> str:
+    """Return the colour of a result; only a health check makes a successful patch green."""
+    is_checked = patch.mode == "apply" and patch.report is not None and health.was_checked(patch.report)
+    return "plain" if verdict.tone == "ok" and not is_checked else verdict.tone
 
 
 def _with_remainder(tx: Tx, order: StoredOrder, result: PatchResult) -> PatchResult:
@@ -71,23 +76,6 @@ def _with_remainder(tx: Tx, order: StoredOrder, result: PatchResult) -> PatchRes
     options = [(_FORM_FIELDS.get(name, name), "true") for name in rest.options]
     query = urlencode([*(("exclude", name) for name in rest.exclude), *options])
     return replace(result, others=rest.updates, others_query=query)
-
-
-def _as_success(result: PatchResult, patch: PatchOperation, target: Target | None) -> PatchResult:
-    report = patch.report
-    lines, tone = [], "ok"
-    if report and report.watch and report.watch.result == "healthy":
-        lines.append(f"{health.NO_NEW_FAULT}.")
-    elif not (report and health.was_checked(report)):
-        tone = "plain"
-        lines.append(UNCHECKED)
-    if target and target.orders.reboot:
-        lines.append("It was rebooted.")
-    facts = [Fact("Afterwards", lines)] if lines else []
-    title = "The older versions are installed." if patch.downgrade else INSTALLED
-    if patch.downgrade and patch.downgrade.restore:
-        title = "The versions for this step of the search are installed."
-    return replace(result, tone=tone, title=title, facts=facts)
 
 
 def _snapshot_id(tx: Tx, person: Person, order: StoredOrder, verdict: TargetVerdict | None, now: datetime) -> str:
