@@ -84,7 +84,7 @@ Quiet = Annotated[
 Recheck = Annotated[
     int | None,
     duration(
-        f"With --careful: delay of the second health check; default {careful.SCHEDULE['recheck_minutes']}m, 0 for none.",
+        f"With --careful: wait before the second health check ({careful.SCHEDULE['recheck_minutes']}m); 0 for none.",
         unit="m",
         high=MAX_RECHECK_MINUTES,
         rich_help_panel=MORE,
