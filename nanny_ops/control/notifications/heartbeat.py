@@ -74,7 +74,7 @@ async def call(database: Database, target: Target, clock: Callable[[], datetime]
         log.warning("heartbeat not delivered", target=target.name, reason=error.message)
         await database.write(partial(_record, called=target, last_error=error.message, not_before=clock() + RETRY))
         return error.message
-    problem = "" if signal.is_up else f"It has signalled a failure. {signal.text}"
+    problem = "" if signal.is_up else f"The heartbeat reported a failure. {signal.text}"
     await database.write(partial(_record, called=target, last_error=problem, last_sent_at=clock()))
     return problem
 
@@ -88,7 +88,7 @@ def failing(tx: Tx, teams: Collection[str], now: datetime) -> list[Failing]:
         if target.last_error:
             found.append(Failing(target.id, target.name, target.last_error))
         elif EPOCH < target.not_before < now - monitor.INTERVAL:
-            reason = "It has stopped. The address /health or the control plane's log has the cause."
+            reason = "The heartbeat stopped. For the cause, see /health or the control plane's log."
             found.append(Failing(target.id, target.name, reason))
     return found
 

@@ -12,7 +12,7 @@ from jinja2 import Environment, StrictUndefined, Template
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store.event_store import Event
-from nanny_ops.control.notifications import event_text, rule, short_report
+from nanny_ops.control.notifications import event_text, rule, short_event, short_report
 from nanny_ops.control.reports import wording
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.report import TONE_OF, ReportSection, as_text
@@ -28,8 +28,9 @@ class Message(Notification):
 
     html: str = ""
     short: str = ""
-    #: What a combined message keeps of it, if that is more than its first line.
+    #: What a combined message keeps of it, and the lines on discarded data that even its short form keeps.
     gist: str = ""
+    data_loss: list[str] = field(default_factory=list)
     #: Texts that a mail has attached, by the name of their file.
     files: dict[str, str] = field(default_factory=dict)
 
@@ -41,14 +42,15 @@ class Message(Notification):
 def of_event(tx: Tx, event: Event, record: rule.Record, address: str) -> Message:
     """Return the message about a fleet event and its record; ``address`` is the control plane's."""
     text = event_text.describe(tx, event.team_id, record)
-    severity = rule.severity(record)
-    limit = wording.LONG_LINE if text.headlines or severity == "failure" else wording.LINE
-    lines = [wording.line(line, wording.LONG_LINE if line in text.pinned else limit) for line in text.lines if line]
-    made = _message(event.kind, record["at"], severity, text.title, lines)
-    kept = made.body.splitlines()[: text.headlines or bool(text.pinned)]
-    pinned = (wording.line(line, wording.LONG_LINE) for line in text.pinned)
-    gist = "\n".join([*kept, *(line for line in pinned if line not in kept)])
-    return replace(made, url=address + text.path, gist=gist, data={"seq": event.seq, **record})
+    url = address + text.path
+    return replace(
+        _message(event.kind, record["at"], rule.severity(record), text.title, text.lines),
+        url=url,
+        short=short_event.of_text(text, url),
+        gist="\n".join(text.gist()),
+        data_loss=text.data_loss(),
+        data={"seq": event.seq, **record},
+    )
 
 
 def of_sections(
@@ -89,12 +91,17 @@ def combine(messages: Sequence[Message]) -> Message:
     """Return one message for several, with the most serious title, so that a burst does not flood an inbox."""
     if len(messages) == 1:
         return messages[0]
-    worst = max(messages, key=lambda item: get_args(Severity).index(item.severity))
-    # An event is shortened to its first line, which is its reason; only earlier releases have queued digests here.
+    worst = max(messages, key=lambda item: (get_args(Severity).index(item.severity), bool(item.data_loss)))
+    # Only earlier releases have queued a digest here, or an event without a gist.
     bodies = (item.body if item.type == "digest" else item.gist or item.body.partition("\n")[0] for item in messages)
     pairs = zip(messages, bodies, strict=True)
     body = "\n\n".join(text if text == item.title else f"{item.title}\n{text}" for item, text in pairs)
-    return replace(worst, title=f"{worst.title}, and {len(messages) - 1} more", body=body)
+    title = f"{worst.title}, and {len(messages) - 1} more"
+    if losses := sum(bool(item.data_loss) for item in messages if item is not worst):
+        title += f" ({losses} about a rollback)"
+    ordered = [worst, *(item for item in messages if item is not worst)]
+    short = short_event.of_messages([(item.title, item.data_loss) for item in ordered], worst.url)
+    return replace(worst, title=title, body=body, short=short)
 
 
 def _message(kind: str, at: str, severity: Severity, title: str, lines: Sequence[str]) -> Message:

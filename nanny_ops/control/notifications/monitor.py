@@ -67,7 +67,7 @@ def is_monitor(url: str) -> bool:
 
 def advice(url: str) -> str:
     """Return what to set in the monitor of a checked URL."""
-    called = f"It is called every {_minutes(INTERVAL)}, and after each run."
+    called = f"nanny-ops calls the monitor every {_minutes(INTERVAL)}, and after each run."
     if _is_kuma(httpx.URL(url)):
         seconds = int(SILENCE.total_seconds())
         return f"{called} In Uptime Kuma, set Heartbeat Interval to {seconds} seconds and Retries to 0."
@@ -110,7 +110,7 @@ async def _ping(url: httpx.URL, signal: Signal) -> None:
     if body == b"OK (not found)" or answer.status == httpx.codes.NOT_FOUND:
         raise ServiceFailed(f"{url.host} has no such check. Copy its ping URL again.")
     if body == b"OK (rate limited)" or answer.status == httpx.codes.TOO_MANY_REQUESTS:
-        raise ServiceFailed(f"{url.host} has ignored the call, since the check gets too many. Wait a minute.")
+        raise ServiceFailed(f"{url.host} ignored the call because of its rate limit. Wait a minute.")
     if answer.status == httpx.codes.CONFLICT:
         raise ServiceFailed(f"{url.host} has several checks with this slug. Use the ping URL with the UUID.")
     raise _unexpected(url.host, answer)
@@ -121,7 +121,7 @@ def _unexpected(host: str, answer: outbound.Response) -> ServiceFailed:
     if answer.redirect:
         return ServiceFailed(
             f"{host} redirects to {outbound.origin(answer.redirect)}."
-            " Give the final URL, or let it pass the sign-in of your proxy."
+            " Give the final URL, or exempt the URL from the sign-in of your proxy."
         )
     if httpx.codes.is_success(answer.status):
         return ServiceFailed(f"{host} does not answer as Healthchecks or Uptime Kuma do. Check the URL.")

@@ -95,7 +95,10 @@ def _report(
         raise
     except Exception as error:  # it would hold back every later message, also that of a dead node
         log.error("report not made", report=work.id, exc_info=error)
-        title, lead = f"{work.name}: the report could not be made", "Look at the orders; the log has the cause."
+        title, lead = (
+            f"{work.name}: the report could not be created",
+            "See the task list. The control plane's log has the cause.",
+        )
         return message.of_sections("digest", stamp(event.at), "failure", title, lead, [], address, "/console/orders")
 
 

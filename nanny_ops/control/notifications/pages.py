@@ -23,7 +23,10 @@ MANUAL = "notifications"
 #: Each rule: its name, and what it sends.
 RULES = {
     "digest": ("Report", "after each patch run, rollout and node maintenance"),
-    "failures": ("Failures", "at once, with dead nodes, new security updates, exploited CVEs and causes found"),
+    "failures": (
+        "Failures",
+        "immediately; includes offline nodes, new security updates, exploited CVEs and diagnosed causes",
+    ),
     "changes": ("Changes", "failures and recoveries, but a repeated failure only once"),
     "all": ("Everything", "every event"),
     "cves-weekly": ("Weekly CVE report", "on Mondays; by mail with a printable page and CSV"),

@@ -189,7 +189,7 @@ def _set_endpoint(tx: Tx, target: Target, endpoint: Endpoint, secret: str) -> tu
     """Store a URL; return the target, and the secret if one had to be generated."""
     generated = None
     if secret and endpoint.type != "webhook":
-        raise ValidationFailed("secret: only webhooks are signed; leave it out.", field="secret")
+        raise ValidationFailed("secret: only webhooks are signed; omit the secret.", field="secret")
     if not secret and target.sealed and endpoint.type == target.type == "webhook":
         with suppress(Conflict):
             secret = endpoint_of(tx, target).secret

@@ -59,11 +59,11 @@ Rules = Annotated[
 Events = Annotated[list[str] | None, typer.Option("--event", help="Only events like 'rollout.*'; repeatable.")]
 
 Mail = Annotated[list[str] | None, typer.Option("--mail", help="Mail to this address; repeatable.")]
-Server = Annotated[str, typer.Option(help="SMTP server, HOST[:PORT]; else localhost.")]
-User = Annotated[str, typer.Option(help="Its user; the password is asked for.")]
-PasswordFile = Annotated[Path | None, typer.Option(help="File with that password.")]
-Sender = Annotated[str, typer.Option("--from", help="Sender; else the user or the recipient.")]
-Security = Annotated[str, typer.Option(help="starttls, tls or none; else by the port.")]
+Server = Annotated[str, typer.Option(help="SMTP server, HOST[:PORT]; default localhost.")]
+User = Annotated[str, typer.Option(help="SMTP user; prompts for the password.")]
+PasswordFile = Annotated[Path | None, typer.Option(help="File with the SMTP password.")]
+Sender = Annotated[str, typer.Option("--from", help="Sender; default: the user or the recipient.")]
+Security = Annotated[str, typer.Option(help="starttls, tls or none; default by port.")]
 
 
 @app.command("add")
@@ -82,7 +82,7 @@ def add(
     heartbeat: Heartbeat = False,
     as_json: AsJson = False,
 ) -> None:
-    """Add a mail address (report, failures), or a URL that is asked for (failures, or a heartbeat)."""
+    """Add a mail address for reports and failures, or a URL for failures or a heartbeat."""
     if "://" in name:
         raise SettingsError("Give a name, such as on-call; the URL is asked for, or read from --url-file.")
     account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
@@ -131,7 +131,7 @@ def change(
     enabled: Annotated[bool | None, typer.Option("--enable/--disable", help="A disabled target misses events.")] = None,
     as_json: AsJson = False,
 ) -> None:
-    """Change what is given; --mail replaces the whole mail account."""
+    """Change the given settings; --mail replaces the whole mail account."""
     account = MailAccount(recipients=",".join(mail or ()), server=server, user=user, sender=sender, security=security)
     if mail and not server:
         raise SettingsError("--mail replaces the whole mail account; give --server again, and --user if it has one.")
@@ -204,7 +204,7 @@ def _fields(url: str, secret: Path | None, rules: list[str] | None, events: list
     rules, events = _words(rules), _words(events)
     for rule in rules:
         if rule == HEARTBEAT:
-            raise SettingsError("A heartbeat is no rule; add one with: nanny-ops notification add NAME --heartbeat")
+            raise SettingsError("A heartbeat is not a rule; add one with: nanny-ops notification add NAME --heartbeat")
         if rule not in RULES:
             raise SettingsError(
                 f"There is no rule {rule!r}; use report, failures, changes, all, cves-weekly or cves-monthly."

@@ -192,6 +192,7 @@ def _announce(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now:
         "fixes": len(fixes),
         "security": fixes[:NAMED],
         "guest": status_update.guest_in_command(tx, order),
+        **({"rollback_id": order.id} if order.kind == "rollback" else {}),
     }
     names = proxmox_store.cluster_names(tx, {scope})
     where = fleet_events.Place(order.team_id, scope, scope if names else None, names.get(scope, ""))
