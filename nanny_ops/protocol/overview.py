@@ -68,7 +68,7 @@ class FleetOverview:
     paused: list[str] = field(default_factory=list)
     #: The names of the schedules that install updates on guests without a snapshot or backup.
     unprotected_schedules: list[str] = field(default_factory=list)
-    #: The guests whose failure has left nothing to do; their ``tone`` is ok.
+    #: The guests that need no repair after a failure; their ``tone`` is ok.
     handled: list[Attention] = field(default_factory=list)
     #: The names of the guests and hosts that need repair, also of those that were marked as seen.
     to_repair: list[str] = field(default_factory=list)
@@ -84,6 +84,8 @@ class FleetOverview:
     rolled_back: int = 0
     #: A line for each failure since a patch that has no known cause and is not urgent.
     weak_symptoms: list[str] = field(default_factory=list)
+    #: The part of ``handled`` whose rollback discarded changes.
+    data_loss: list[Attention] = field(default_factory=list)
     #: The first few tasks in progress, and the number of all. Scheduled update checks are not included.
     running: list[RunningTask] = field(default_factory=list)
     running_count: int = 0

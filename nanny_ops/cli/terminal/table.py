@@ -88,7 +88,7 @@ def show(
         print("\n".join(layout.fold(VIEW.get().empty(), width)), file=sys.stderr)
         return
     if title:
-        print(_bold(title))
+        print(bold(title))
     is_complete = is_wide() or is_piped()
     wanted = columns if is_complete else _visible_columns(columns, rows)
     if piped and is_piped():
@@ -98,7 +98,7 @@ def show(
         head, *body = _one_line_each(table)
     else:
         head, *body = _fitted(table, has_notes=isinstance([*wanted.values()][-1], Note))
-    print("\n".join([*map(_bold, head), *(line for row in body for line in row)]))
+    print("\n".join([*map(bold, head), *(line for row in body for line in row)]))
 
 
 def _one_line_each(table: Sequence[Sequence[str]]) -> list[list[str]]:
@@ -216,7 +216,8 @@ def _named(heading: str, text: str) -> str:
     return text if heading == "id" else VIEW.get().named(text)
 
 
-def _bold(line: str) -> str:
+def bold(line: str) -> str:
+    """Return a heading in bold, if the terminal supports that."""
     plain = not is_window() or os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
     return line if plain else f"\x1b[1m{line}\x1b[0m"
 

@@ -18,6 +18,7 @@ from nanny_ops.control.fleet.task import BACKUPS
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.orders.label import order_label
 from nanny_ops.control.support.shown_text import short, words
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import headline
 from nanny_ops.protocol.logic import not_running
@@ -118,24 +119,45 @@ def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> l
 
 
 def handled(fleet: Overview, most: int = MAX_SHOWN) -> list[Item]:
-    """Return the items of the guests whose failure has left nothing to do."""
-    return list(_of_machines(fleet, [state for state in fleet.states if state.tone == "ok"], most, "handled"))
+    """Return the items of the guests that need no repair after a failure, and that lost no data."""
+    states = [state for state in fleet.states if state.tone == "ok" and not state.record.values("data_loss")]
+    return list(_of_machines(fleet, states, most, "handled"))
+
+
+def with_data_loss(fleet: Overview, most: int = MAX_SHOWN) -> list[Item]:
+    """Return the items of the guests that need no repair after a failure, but whose rollback discarded changes."""
+    states = [state for state in fleet.states if state.tone == "ok" and state.record.values("data_loss")]
+    return list(_of_machines(fleet, states, most, "data-loss"))
 
 
 def item_of(fleet: Overview, state: State) -> Item:
     """Return the item of a guest or host; a halt that waits for the admin makes it a problem."""
     if state.machine.id in fleet.halts:
-        rollout, goes_on = fleet.halts[state.machine.id]
-        outlook = "its next run goes on" if goes_on else "resume or abort it"
-        line = f"This has halted the rollout {short(rollout.name or rollout.id[:16])}; {outlook}."
-        state = replace(state, tone=state.tone if goes_on else "bad", lines=[*state.lines, line])
-    detail = " ".join([*state.lines, state.advice]).strip()
+        rollout, continues = fleet.halts[state.machine.id]
+        record = state.record.adding(
+            note=f'this failure halted the rollout "{short(rollout.name or rollout.id[:16])}"',
+            planned="the schedule continues with its next run" if continues else "",
+            action="" if continues else f"resume or abort the rollout; see 'nanny-ops rollout show {rollout.id}'",
+        )
+        state = replace(state, tone=state.tone if continues else "bad", record=record)
+    detail = "; ".join(line.removesuffix(".") for line in record_text.labelled(state.record))
     return Item(state.tone, state.path, short(state.title, 160), detail, state.at, state, about=[state.machine.id])
 
 
 def open_fixes(fleet: Overview, entry: Entry) -> int:
-    """Return the number of a guest's security updates that are neither held back nor told by its own item."""
+    """Return the number of a guest's security updates that are neither held nor listed in the guest's own item."""
     return entry.upkeep.waits.security - fleet.held.fixes.get(entry.guest.id, 0)
+
+
+def why_deferred(fleet: Overview, entry: Entry) -> str:
+    """Return why the next patch run will not install a guest's security updates; empty if no reason is known."""
+    if entry.upkeep.kept_by == "admin":
+        return "excluded"
+    if entry.guest.id in fleet.unpatched:
+        return "not scheduled"
+    if entry.guest.id in fleet.broken_ids:
+        return "needs repair"
+    return "held" if open_fixes(fleet, entry) <= 0 else ""
 
 
 def _outages(fleet: Overview) -> Iterator[Item]:
@@ -174,12 +196,13 @@ def _ceph_and_ha(fleet: Overview) -> Iterator[Item]:
             else:
                 yield Item("bad", NODES, title, checks)
         if shared.has_noout and drained is None:
-            advice = "Ceph rebuilds no lost copies until somebody runs 'ceph osd unset noout'."
+            advice = "Ceph does not rebuild lost replicas until you run 'ceph osd unset noout'."
             yield Item("warn", NODES, f"Ceph of cluster {name} has the flag noout", advice)
         for node in shared.in_ha_maintenance:
             if (cluster["id"], node) in fleet.drained_nodes:  # its maintenance ends the mode, or names it
                 continue
-            advice = f"HA places no guest there until 'ha-manager crm-command node-maintenance disable {short(node)}'."
+            command = f"ha-manager crm-command node-maintenance disable {short(node)}"
+            advice = f"HA places no guest on this node until you run '{command}'."
             yield Item("warn", NODES, f"Node {short(node)} is in HA maintenance mode", advice, topic="maintenance")
 
 
@@ -240,7 +263,7 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
         title = f"{order_label(order)} of {short(row.name)}: {words(order.outcome or order.status)}"
         yield Item("bad", f"{ORDERS}/{order.id}", title, order.reason, order.finished_at)
     if fleet.failure_count > len(fleet.failures):
-        yield Item("bad", f"{ORDERS}?state=failed", f"More failed orders: {fleet.failure_count - len(fleet.failures)}")
+        yield Item("bad", f"{ORDERS}?state=failed", f"More failed tasks: {fleet.failure_count - len(fleet.failures)}")
 
 
 def _urgent_cves(cves: CveAttention) -> Iterator[Item]:
@@ -265,21 +288,21 @@ def _with_end(entry: Entry) -> str:
 def _unread(fleet: Overview) -> Iterator[Item]:
     if fleet.unread:
         name, why = next(iter(fleet.unread.items()))
-        title = f"The last regression check was incomplete on {first_of([*map(short, fleet.unread)], FIRST_FEW)}"
+        title = f"The last monitoring check was incomplete on {first_of([*map(short, fleet.unread)], FIRST_FEW)}"
         yield Item("unknown", GUESTS, title, f"{short(name)}: {short(why, 300)}")
 
 
 def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
     if cves.unknown:
         title = f"CVEs unknown for {counted(cves.unknown, *TARGETS)}"
-        detail = "There is no current check or feed for them; 'nanny-ops cve targets' names them."
+        detail = "A recent update check or an advisory feed is missing; 'nanny-ops cve targets' lists the targets."
         yield Item("unknown", "/console/cve-targets", title, advice=detail)
 
 
 def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     """Yield the security updates, apart from those that the admin has held back and that are not overdue."""
     fixes = {entry.guest.id: open_fixes(fleet, entry) for entry in guests.exposed}
-    fixes |= {state.machine.id: 0 for state in fleet.broken}  # the repair comes first
+    fixes |= dict.fromkeys(fleet.broken_ids, 0)  # the repair comes first
     hosts = {
         key: host
         for key, host in fleet.hosts.items()
@@ -291,7 +314,11 @@ def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in exposed if entry.upkeep.left]
         detail = " ".join([f"{packages} pending.", *left[:FIRST_FEW]]) if left else f"{packages} to install."
         item = Item("bad", f"{GUESTS}?updates=security&sort=updates", title, detail)
-        yield _with_next_run(fleet, item, {entry.guest.id: entry.upkeep for entry in exposed})
+        item = _with_next_run(fleet, item, {entry.guest.id: entry.upkeep for entry in exposed})
+        if others := [entry for entry in guests.exposed if fixes[entry.guest.id] <= 0]:
+            names = first_of([f"{short(one.guest.name)} ({why_deferred(fleet, one)})" for one in others], FIRST_FEW)
+            item = replace(item, detail=f"{item.detail} Not counted here: {names}.")
+        yield item
     if hosts:
         yield _with_next_run(fleet, Item("bad", AGENTS, f"Security updates for {counted(len(hosts), 'host')}"), hosts)
 
@@ -301,7 +328,7 @@ def _with_next_run(fleet: Overview, item: Item, machines: Mapping[str, Assessmen
     item = replace(item, about=list(machines))
     troubled = {state.machine.id for state in (*fleet.states, *fleet.seen) if state.tone == "bad"}
     if all(key in fleet.due_soon and key not in troubled and not status.left for key, status in machines.items()):
-        return replace(item, tone="warn", detail=f"{item.detail} A run is scheduled within a week.".strip())
+        return replace(item, tone="warn", detail=f"{item.detail} A schedule installs them within a week.".strip())
     return item
 
 
@@ -339,7 +366,7 @@ def _doubtful_work(fleet: Overview) -> Iterator[Item]:
 
     warned = [(schedule, schedule.warnings) for schedule in fleet.schedules if schedule.warnings]
     for schedule, warnings in warned[:FIRST_FEW]:
-        title = f"Schedule {short(schedule.name)} may not work as ordered: {counted(len(warnings), 'warning')}"
+        title = f"Schedule {short(schedule.name)} may not work as configured: {counted(len(warnings), 'warning')}"
         yield Item("warn", f"{SCHEDULES}/{schedule.id}", title, " ".join(warnings[:2]))
     yield from _more(warned, "warn", SCHEDULES, "schedules with warnings")
 
@@ -369,7 +396,7 @@ def _failed_tasks(newest_first: Sequence[dict[str, Any]]) -> Iterator[Item]:
         last = tasks[0]
         times = f" {counted(len(tasks), 'time')}" if len(tasks) > 1 else ""
         nodes = first_of(sorted({short(task["node"]) for task in tasks}), FIRST_FEW)
-        title = f"Task {short(last['kind'])} {short(last['about'])} failed{times} on {nodes}"
+        title = f"Proxmox VE task {short(last['kind'])} {short(last['about'])} failed{times} on {nodes}"
         yield Item(
             "warn",
             node_url(last["node"], last["cluster_name"]),
@@ -400,7 +427,7 @@ def _reboots(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
             title = f"Updates of {short(agent.hostname)} are {not_running.STATE}"
             items.append(Item("warn", _url_of(agent), title, " ".join(host.not_running), about=[agent.agent_id]))
     yield from items[:FIRST_FEW]
-    yield from _more(items, "warn", "/console/updates", "nodes whose updates do not run")
+    yield from _more(items, "warn", "/console/updates", "nodes with updates that are installed but not running")
 
 
 def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
@@ -424,13 +451,13 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
 def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
     if count := len(guests.unchecked):
         title = f"Updates unknown for {counted(count, 'guest')}"
-        detail = f"A dry run of {_names(guests.unchecked)} finds them and changes nothing."
+        detail = f"A dry run of {_names(guests.unchecked)} lists the updates and changes nothing."
         yield Item("unknown", f"{GUESTS}?updates=unknown", title, detail)
     if hosts:
-        yield Item("unknown", AGENTS, f"Updates unknown for {counted(hosts, 'host')}", "There is no current check.")
+        yield Item("unknown", AGENTS, f"Updates unknown for {counted(hosts, 'host')}", "No recent update check exists.")
     if guests.unrated:
         title = f"Unrated updates for {counted(guests.unrated, 'guest')}"
-        detail = "A repository does not mark security updates or could not be read, or the last order has failed."
+        detail = "A repository does not mark security updates or could not be read, or the last task failed."
         yield Item("unknown", f"{GUESTS}?updates=pending", title, detail)
 
 

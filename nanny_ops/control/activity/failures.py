@@ -6,6 +6,7 @@ from dataclasses import replace
 from nanny_ops.control.activity.order_history import NamedOrder
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.present import State
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import parse_stamp
 
@@ -28,12 +29,12 @@ def merge(
 def _state(machines: Machines, key: str, row: NamedOrder) -> State:
     order, machine = row.order, machines.by_id[key]
     was_refused = order.kind == "reboot" and order.outcome in (Outcome.BLOCKED, Outcome.REFUSED)
-    end = "was refused" if was_refused else "failed"
+    what = f"{'dry run' if order.kind == 'patch' else order.kind} {'was refused' if was_refused else 'failed'}"
     return State(
         machine=machine,
         tone="bad",
-        title=f"{machine.name}: {'dry run' if order.kind == 'patch' else order.kind} {end}",
-        lines=[order.reason or row.state.replace("_", " ")],
+        title=f"{machine.name}: {what}",
+        record=result_record.of(failure=f"{what}: {order.reason or row.state.replace('_', ' ')}"),
         path=f"/console/orders/{order.id}",
         at=parse_stamp(order.created_at),
         causes=frozenset([order.id]),
@@ -47,10 +48,4 @@ def _joined(own: State | None, failure: State) -> State:
     if own.parent_id and own.parent_id == failure.parent_id:
         return own
     first, second = (own, failure) if own.tone == "bad" else (failure, own)
-    return replace(
-        first,
-        lines=[*first.lines, f"Also {second.title}.", *second.lines],
-        advice=own.advice if own.tone != "ok" else "",
-        causes=own.causes | failure.causes,
-        fixes=own.fixes,
-    )
+    return replace(first.including(second), fixes=own.fixes)

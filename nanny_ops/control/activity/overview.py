@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
@@ -121,6 +122,11 @@ class Overview:
     def broken(self) -> list[State]:
         """Return the items of the machines that need repair, seen or not."""
         return [state for state in (*self.states, *self.seen) if state.needs_repair]
+
+    @cached_property
+    def broken_ids(self) -> set[str]:
+        """Return the ids of the machines that need repair."""
+        return {state.machine.id for state in self.broken}
 
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:

@@ -18,7 +18,7 @@ from nanny_ops.protocol.verdict import PASSED
 class Mark(StrEnum):
     """The worst first."""
 
-    BROKEN = "needed repair"
+    BROKEN = "left broken"
     UNKNOWN = "health unknown"
     FAILED = "failed"
     ROLLED_BACK = "rolled back"

@@ -1,7 +1,7 @@
-"""The one item of each machine that needs attention, or whose failure nanny-ops has handled.
+"""The entry of each guest or host that needs attention, or whose failure nanny-ops has handled.
 
-A machine that does not simply work has its story. An admin's rollback comes from the failure history, and all else
-from the machine's entry in the morning report.
+An unhealthy machine has the record of its story. An admin's rollback comes from the failure history, and all other
+records come from the machine's item in the run report.
 """
 
 from dataclasses import dataclass, replace
@@ -22,11 +22,12 @@ from nanny_ops.control.patching.failure import condition, failure_history, held_
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.reports import wording
 from nanny_ops.control.reports.ends import own_item
-from nanny_ops.control.reports.held_back import HOLDS, RELEASE_FIXES
-from nanny_ops.control.reports.results import Result
+from nanny_ops.control.reports.held_back import HOLDS
 from nanny_ops.control.reports.target_item import verdict_of
+from nanny_ops.protocol import record_text, result_record
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
 
@@ -36,13 +37,12 @@ Tone = Literal["bad", "warn", "ok"]
 
 @dataclass(frozen=True, kw_only=True)
 class State:
-    """The item of a machine. The first of its ``lines`` and its ``advice`` are enough for a glance."""
+    """The entry of a guest or host."""
 
     machine: Machine
     tone: Tone
     title: str
-    lines: list[str]
-    advice: str = ""
+    record: ResultRecord
     path: str
     at: datetime
     #: Keys for the events behind it. The item is seen once all of them are, so a new failure brings it back.
@@ -62,6 +62,12 @@ class State:
     def rank(self) -> tuple[bool, int, float, str]:
         """Return its key for sorting, the worst and newest first."""
         return not self.needs_repair, get_args(Tone).index(self.tone), -self.at.timestamp(), self.machine.name
+
+    def including(self, other: "State") -> "State":
+        """Return the entry with the facts of a less important entry of the same machine."""
+        also = other.record.headline and f"also {other.record.headline}"
+        record = result_record.merged(self.record, other.record.replacing("", status=None)).adding(note=also)
+        return replace(self, record=record, causes=self.causes | other.causes)
 
 
 def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: datetime) -> dict[str, State]:
@@ -105,12 +111,9 @@ def _of_entry(told: Told) -> State:
     tone: Tone = "warn" if entry.needs_attention else "ok"
     if verdict.level in DOWN or (attempt.mark == Mark.FAILED and item.tone == "bad"):
         tone = "bad"
-    lines = [story.RESTORED, *item.lines] if is_undone and not entry.end else item.lines
+    record = item.record or result_record.of(item.status, note=item.lines, action=item.advice)
     if attempt.machine.is_stopped and is_undone:
-        lines = ["It is stopped now.", f"After its patch: {lines[0]}", *lines[1:]]
-    status = item.status
-    if is_undone and entry.end and entry.target.result != Result.ROLLED_BACK:
-        status = f"rolled back, then {status}"
+        record = record.replacing(status="stopped")
     fixes = [text.partition(" ")[0] for text in entry.target.security] if is_undone else []
     # A warning that each night repeats is no news; a failure is.
     event = f"{attempt.order_id or attempt.parent_id} {attempt.mark}" if attempt.mark.is_trouble or entry.end else ""
@@ -118,9 +121,8 @@ def _of_entry(told: Told) -> State:
     return State(
         machine=attempt.machine,
         tone=tone,
-        title=f"{attempt.machine.name}: {status}",
-        lines=[wording.line(line, wording.LONG_LINE) for line in lines if line],
-        advice=item.advice,
+        title=f"{attempt.machine.name}: {item.status}",
+        record=_printable(record),
         path=item.path or attempt.machine.path,
         at=attempt.at,
         causes=frozenset([event] if event else warnings or [item.status]),
@@ -131,12 +133,20 @@ def _of_entry(told: Told) -> State:
 
 def _of_undone(undone: UndoneFixes) -> State:
     machine, versions = undone.machine, undone.versions
+    by_cause = {
+        "after a downgrade": [one for one in versions if one in undone.downgraded],
+        "after a rollback by an admin": [one for one in versions if one not in undone.downgraded],
+    }
+    record = result_record.of(
+        f"{counted(len(versions), 'security update')} held",
+        held=[f"{held_versions.describe(some)}, {cause}" for cause, some in by_cause.items() if some],
+        action="release each security update that did not cause the failure; see 'nanny-ops hold list'",
+    )
     return State(
         machine=machine,
         tone="warn",
-        title=f"{machine.name}: {counted(len(versions), 'security fix')} held back",
-        lines=[wording.line(held_versions.undone_by_admin(versions, undone.downgraded), wording.LONG_LINE)],
-        advice=f"{RELEASE_FIXES} See 'nanny-ops hold list'.",
+        title=f"{machine.name}: {record.headline}",
+        record=_printable(record),
         path=HOLDS,
         at=undone.at,
         causes=frozenset([f"undone {undone.at.isoformat()}"]),
@@ -149,11 +159,8 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     state = State(
         machine=machine,
         tone="warn" if today.is_urgent else "bad",
-        title=f"{machine.name}: {own.words}"
-        if own.state in {"given_up", "unknown"}
-        else f"{machine.name} {today.words}",
-        lines=[wording.line(line, wording.LONG_LINE) for line in told.main_facts()],
-        advice=told.next_step,
+        title=f"{machine.name}: {own.words}",
+        record=_printable(told.as_record().replacing(own.words)),
         path=machine.path,
         at=today.failed_at,
         causes=frozenset([f"{told.order_id} {today.failed_at.isoformat()}"]),
@@ -162,13 +169,17 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     if last is None:
         return state
     if last.path == path and own.may_be_broken:  # it has the same story, and adds what else that run has found
-        return replace(last, tone="bad", title=state.title, causes=state.causes, condition=own)
+        record = last.record.replacing(own.words)
+        return replace(last, tone="bad", title=state.title, record=record, causes=state.causes, condition=own)
     # The failure of a later patch is another matter.
     if (own.state == "regressed" or today.is_urgent) and last.tone == "bad":
-        state = replace(
-            state,
-            tone="bad",
-            lines=[*state.lines, f"Also {last.title}.", *last.lines],
-            causes=state.causes | last.causes,
-        )
+        state = replace(state.including(last), tone="bad")
+    elif not state.record.values("data_loss"):
+        state = replace(state, record=state.record.adding(data_loss=last.record.values("data_loss")))
     return replace(state, parent_id=last.parent_id, fixes=last.fixes)
+
+
+def _printable(record: ResultRecord) -> ResultRecord:
+    """Return a record with bounded values and without known secrets. An action quotes no guest, and stays whole."""
+    facts = record_text.converted(record, lambda text: wording.line(text, wording.LONG_LINE))
+    return facts.replacing(action=record.values("action"))

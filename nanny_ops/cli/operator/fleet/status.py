@@ -1,6 +1,6 @@
-"""``nanny-ops status``: what needs attention, the fleet in numbers, and the next patch run."""
+"""``nanny-ops status``: running tasks, what needs attention, the fleet in numbers, and the next patch run."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime
 from typing import Annotated
@@ -9,16 +9,34 @@ import typer
 
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Note, age, is_piped, show, show_one
-from nanny_ops.protocol.overview import FleetOverview, NextRun
-from nanny_ops.protocol.text.plural import first_of
+from nanny_ops.cli.terminal.table import (
+    NOTE_INDENT,
+    AsJson,
+    Column,
+    Extra,
+    Note,
+    age,
+    bold,
+    is_piped,
+    is_wide,
+    is_window,
+    print_lines,
+    printable,
+    shortened,
+    show,
+    show_one,
+    window,
+)
+from nanny_ops.protocol import record_text
+from nanny_ops.protocol.overview import Attention, FleetOverview, NextRun
+from nanny_ops.protocol.text.plural import counted, first_of
 
 app = Noun()
 COLUMNS: dict[str, Column] = {"level": "level", "what": "title", "detail": Note("detail"), "page": Extra("url")}
 LEVELS = {"bad": "problem", "warn": "warning"}
 UPDATES = {
     # The list of problems leaves out held and excluded fixes, so its number may be smaller.
-    "security": "with security updates (counting any that you hold or leave out)",
+    "security": "with security updates (including held and excluded updates)",
     "pending": "with other updates",
     "up_to_date": "up to date",
 }
@@ -26,13 +44,13 @@ UPDATES = {
 NAMED = 4
 Seen = Annotated[
     list[str] | None,
-    typer.Option(metavar="GUEST", help="Hide the item of a guest or host until its next failure; holds stay."),
+    typer.Option(metavar="GUEST", help="Hide a guest's or host's entry until its next failure; holds are kept."),
 ]
 
 
 @app.command()
 def status(seen: Seen = None, as_json: AsJson = False) -> None:
-    """Show what needs attention, and when the next scheduled run is."""
+    """Show running tasks, what needs attention, and the next scheduled run."""
     with connect() as client:
         for name in seen or ():
             typer.echo(f"Marked as seen: {client.mark_seen(name).title}", err=True)
@@ -43,17 +61,57 @@ def status(seen: Seen = None, as_json: AsJson = False) -> None:
     if not (found.agents or found.guests):
         typer.echo("No node has joined yet; 'nanny-ops join' prints the command to run on one.")
         return
+    is_for_people = is_window() and not is_wide()
+    if is_for_people and found.running:
+        _show_running(found)
     if found.attention:
-        rows = [asdict(item) | {"level": LEVELS.get(item.tone, item.tone)} for item in found.attention]
-        show(rows, COLUMNS, as_json=False, title="Needs attention")
-        if not is_piped() and any(item.target_id for item in found.attention):
-            typer.echo("'nanny-ops status --seen GUEST' hides the item of a guest.")
-    elif found.to_repair:
-        typer.echo("Nothing new needs attention.")
-    else:
-        typer.echo("Nothing needs attention.")
+        _show_attention(found.attention, is_for_people=is_for_people)
+    if found.data_loss:
+        _show_items("Rollbacks that discarded data", found.data_loss)
+    elif not found.attention:
+        typer.echo(f"Nothing {'new ' if found.to_repair else ''}needs attention.\n")
+    if not is_piped() and any(item.target_id for item in (*found.attention, *found.data_loss)):
+        typer.echo("'nanny-ops status --seen GUEST' hides a guest's entry.\n")
+    summary = _summary(found)
+    if is_for_people:
+        summary["handled"] = "; ".join(item.title for item in found.handled if item not in found.data_loss)
+        summary["running"] = ""
+        summary["updates"] = _parts(found.updates, UPDATES | {"left_alone": "excluded or unsupported"})
+    show_one(summary, as_json=False)
+
+
+def _show_running(found: FleetOverview) -> None:
+    typer.echo(bold("Running tasks"))
+    for task in found.running:
+        print_lines([f"{task.title}: {task.progress}"], indent=2)
+        print_lines([task.reason], indent=len(NOTE_INDENT))
+    if others := found.running_count - len(found.running):
+        typer.echo(f"and {counted(others, 'more task')}; 'nanny-ops order list' shows all tasks")
     typer.echo()
-    show_one(_summary(found), as_json=False)
+
+
+def _show_attention(items: Sequence[Attention], *, is_for_people: bool) -> None:
+    if is_for_people:
+        _show_items("Needs attention", items)
+        return
+    rows = [asdict(item) | {"level": LEVELS.get(item.tone, item.tone)} for item in items]
+    show(rows, COLUMNS, as_json=False, title="Needs attention")
+    typer.echo()
+
+
+def _show_items(heading: str, items: Sequence[Attention]) -> None:
+    """Print each item with its record; a control plane before 0.9.0 sends only the detail."""
+    typer.echo(bold(heading))
+    for item in items:
+        level = "" if item.tone == "ok" else f"{LEVELS.get(item.tone, item.tone)}  "
+        print_lines([level + item.title], indent=2)
+        if item.record:
+            record = record_text.converted(item.record, lambda text: printable(shortened(text)))
+            for line in record_text.lines(record, window() if is_window() else None, NOTE_INDENT):
+                typer.echo(line)
+        else:
+            print_lines([item.detail], indent=len(NOTE_INDENT))
+    typer.echo()
 
 
 def _summary(found: FleetOverview) -> dict[str, str]:
@@ -74,6 +132,7 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "pinned": _with_targets(found.pinned),
         "leftover pins": found.unheld_pins,
         "last 12 weeks": found.history,
+        "running": "\n".join(f"{task.title}: {task.progress}" for task in found.running),
     }
 
 
@@ -97,7 +156,7 @@ def _next_runs(found: FleetOverview) -> str:
         return "; ".join(map(_run, found.next_runs[:3]))
     if found.paused:
         return "none; 'nanny-ops schedule resume' ends a pause"
-    return "none; 'nanny-ops schedule add' chooses one"
+    return "none; 'nanny-ops schedule add' creates a schedule"
 
 
 def _parts(counts: Mapping[str, int], first: Mapping[str, str]) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nanny_ops.control.activity.attention import GUESTS, GuestCounts, Item
+from nanny_ops.control.activity.attention import GUESTS, GuestCounts
 from nanny_ops.control.activity.overview import Overview
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.guest_search import Entry
@@ -14,7 +14,6 @@ _CONDITIONS = {
     "security": ("security updates", "warn"),
     "pending": ("updates pending", "plain"),
     "up_to_date": ("up to date", "ok"),
-    "left_alone": ("left alone", "plain"),
 }
 
 
@@ -29,30 +28,29 @@ class Figure(NamedTuple):
     total: int | None = None
 
 
-def of(fleet: Overview, guests: GuestCounts, problems: Sequence[Item]) -> list[Figure]:
+def of(fleet: Overview, guests: GuestCounts) -> list[Figure]:
     """Return the figures; that of the repairs only while there are any, seen or not."""
-    note, tone = (problems[0].title, problems[0].tone) if problems else ("Nothing new", "ok")
-    found = [Figure("Needs attention", sum(item.count for item in problems), note, tone, "#attention")]
+    found = []
     if fleet.broken:
         names = first_of([state.machine.name for state in fleet.broken], 2)
-        found.append(Figure("To repair", len(fleet.broken), names, "bad", fleet.broken[0].machine.path))
+        found.append(Figure("Need repair", len(fleet.broken), names, "bad", fleet.broken[0].machine.path))
     on_hold = [name for name, keys in fleet.held.updates.items() if keys != fleet.held.pinned.get(name)]
-    held = first_of(on_hold, 2) if on_hold else "No update"
+    held = first_of(on_hold, 2) if on_hold else "No holds"
     return [
         *found,
         _current(guests),
-        Figure("Held back", len(on_hold), held, "plain", "/console/holds"),
+        Figure("Held updates", len(on_hold), held, "plain", "/console/holds"),
     ]
 
 
 def _current(guests: GuestCounts) -> Figure:
     updates = guests.updates
     total = updates.total() - updates["left_alone"] - updates[""]
-    others = {"with security updates": updates["security"], "unknown": updates["unknown"]}
-    if not any(others.values()):
-        others = {"with updates": updates["pending"]}
-    others["left alone"] = updates["left_alone"]
-    note = ", ".join(f"{count:,} {words}" for words, count in others.items() if count) or counted(total, "guest")
+    others = {"security": "with security updates", "pending": "with other updates", "unknown": "unknown"}
+    note = ", ".join(f"{updates[key]:,} {words}" for key, words in others.items() if updates[key])
+    note = note or counted(total, "guest")
+    if updates["left_alone"]:
+        note += f"; not counted: {updates['left_alone']:,} excluded or unsupported"
     return Figure("Guests up to date", updates["up_to_date"], note, "plain", f"{GUESTS}?sort=updates", total)
 
 
@@ -73,7 +71,9 @@ def conditions(fleet: Overview, guests: Sequence[Entry], machines: Sequence[Mach
             if key in fleet.unpatched:
                 return "not scheduled", "plain"
             if 0 < sum(key in some for some in fleet.held.updates.values()) >= upkeep.waits.count:
-                return "updates held back", "busy"
+                return "updates held", "busy"
+        if upkeep and updates == "left_alone":
+            return "excluded" if upkeep.kept_by == "admin" else "unsupported", "plain"
         return _CONDITIONS.get(updates, ("unknown", "unknown"))
 
     return {machine.id: condition(machine.id) for machine in machines}

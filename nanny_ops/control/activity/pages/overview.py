@@ -1,4 +1,4 @@
-"""The first page: how things are now, and the last twelve weeks."""
+"""The first page: running tasks, problems, the fleet in numbers, and the last twelve weeks."""
 
 from typing import Annotated
 
@@ -17,8 +17,8 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.text.plural import first_of
 
 router = make_router()
-#: Machines on a page of the twelve weeks.
-ROWS = 10
+#: Machines on a page of the twelve weeks, and guests in the table of security updates.
+ROWS, EXPOSED = 10, 8
 
 
 async def _load(visit: Visit) -> Overview:
@@ -33,7 +33,7 @@ def _markable(visit: Visit, fleet: Overview) -> list[State]:
 @router.get("")
 @directory.page("Overview", "fleet#in-the-console", also="status home")
 async def show_overview(visit: AsVisit, offset: Annotated[int, Query(ge=0)] = 0, items: str = "") -> Response:
-    """Show the figures, a page of the twelve weeks, and what needs attention; with ``items``, that of all guests."""
+    """Show the overview with a page of the twelve weeks; with ``items``, list the entries of all guests."""
     guests, found = await all_guests(visit), await _load(visit)
     counts = attention.GuestCounts(guests)
     most = len(found.states) if items else overview.MAX_SHOWN
@@ -47,14 +47,18 @@ async def show_overview(visit: AsVisit, offset: Annotated[int, Query(ge=0)] = 0,
         "overview.html",
         fleet=found,
         steps=await first_steps.list_steps(visit, found, guests),
-        figures=figures.of(found, counts, problems),
+        figures=figures.of(found, counts),
         nights=await visit.control.database.read(lambda tx: nights.table(tx, found.history, shown)),
         listed=Listed[object](items=[], total=len(machines), limit=ROWS, offset=offset),
         conditions=figures.conditions(found, guests, shown),
         guests=counts,
         looked_after=counts.without(found.unpatched),
-        on_hold={entry.guest.id for entry in counts.exposed if attention.open_fixes(found, entry) <= 0},
+        deferred={entry.guest.id: attention.why_deferred(found, entry) for entry in counts.exposed[:EXPOSED]},
+        exposed=counts.exposed[:EXPOSED],
         problems=problems,
+        # A new installation begins with its first steps, unless something is already broken.
+        steps_first=not found.history.runs and not any(item.tone == "bad" for item in problems),
+        data_loss=attention.with_data_loss(found, most),
         handled=attention.handled(found, most),
         markable=_markable(visit, found),
         version_of=seen.version,
@@ -71,6 +75,6 @@ async def mark_seen(
     fleet = await _load(visit)
     states = [one for one in fleet.states if one.machine.id == machine] if machine else _markable(visit, fleet)
     if not states or seen.version(states) != version:
-        raise Conflict("The overview has changed since you opened it, so nothing was marked. Read it again.")
+        raise Conflict("The overview changed after you opened it, so nothing was marked. Reload the page.")
     await visit.control.database.write(lambda tx: seen.mark(tx, visit.person, states, visit.now))
     return visit.back(f"Marked as seen: {first_of([state.machine.name for state in states], attention.FIRST_FEW)}.")

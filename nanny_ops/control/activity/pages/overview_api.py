@@ -30,9 +30,11 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             if schedule.next
         ]
         machines = fleet.history.machines.by_id
+        data_loss = [_record(item, control) for item in attention.with_data_loss(fleet)]
         return FleetOverview(
             attention=[_record(item, control) for item in attention.list_items(fleet, guests)],
-            handled=[_record(item, control) for item in attention.handled(fleet)],
+            handled=[*data_loss, *(_record(item, control) for item in attention.handled(fleet))],
+            data_loss=data_loss,
             to_repair=[state.machine.name for state in fleet.broken],
             held={update: sorted(machines[key].name for key in keys) for update, keys in fleet.held.updates.items()},
             pinned={name: sorted(machines[key].name for key in keys) for name, keys in fleet.held.pinned.items()},
@@ -83,4 +85,5 @@ def _record(item: attention.Item, control: Control) -> Attention:
         detail=" ".join(filter(None, [item.detail, item.advice])),
         url=control.public_url + item.url,
         target_id=item.state.machine.id if item.state else "",
+        record=item.state.record if item.state else None,
     )
