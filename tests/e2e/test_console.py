@@ -212,7 +212,7 @@ def test_investigation_proposal_is_approved_and_patches_the_guest(demo: Demo, pa
     check_page(page, "investigation")
     assert installed(demo, 102)["nanny-demo-web"] != "1.1-1"
     press(page, "Approve")
-    page.get_by_role("link", name="Open order").click(timeout=240_000)
+    page.get_by_role("link", name="Open task").click(timeout=240_000)
     expect(page.locator("#packages")).to_contain_text("nanny-demo-web")
     assert installed(demo, 102)["nanny-demo-web"] == "1.1-1"
 
@@ -306,7 +306,7 @@ def test_users_are_managed_in_the_console_and_audited(demo: Demo, page: Page, op
     submit(
         theirs,
         "Change password",
-        {"Current password": PASSWORD, "New password": "another phrase", "Repeat it": "another phrase"},
+        {"Current password": PASSWORD, "New password": "another phrase", "Confirm password": "another phrase"},
     )
     expect(theirs.get_by_role("main")).to_contain_text(re.compile("Password changed.*operator in default", re.DOTALL))
     submit(page, "Disable")

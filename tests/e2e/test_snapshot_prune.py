@@ -240,6 +240,6 @@ def test_a_guest_is_rolled_back_by_command_and_in_the_console(site: Site, open_c
     check_page(page, "guest-snapshots")
     page.get_by_label(f"Roll back to {older}").click()
     check_page(page, "rollback")
-    page.get_by_role("button", name="Roll back and lose later data").click()
+    page.get_by_role("button", name="Roll back and discard later changes").click()
     page.get_by_text(f"was rolled back to {older}. The guest is running.").wait_for()
     assert (guest.conf["cores"], lab.power.read(guest).running) == (cores, True)

@@ -68,7 +68,7 @@ def test_set_up_sign_in_recover_and_remove_in_chromium(plane: ServedApp, email: 
     check_page(page, "second-factor-account")
     send(page, codes[0], "Remove second factor")
     expect(page.get_by_role("alert")).to_contain_text("used already")
-    send(page, codes[1], "Make new recovery codes")
+    send(page, codes[1], "Create new recovery codes")
     fresh = page.locator("#recovery-codes").inner_text().split()
     page.get_by_role("link", name="I have saved them").click()
     send(page, fresh[0], "Remove second factor")

@@ -10,7 +10,7 @@ from tests.support.operator_client import sign_in_as
 
 
 @pytest.mark.parametrize(
-    ("path", "label"), [("/console", "Overview"), ("/console/batches/1", "Orders"), ("/device", "Agents")]
+    ("path", "label"), [("/console", "Overview"), ("/console/batches/1", "Tasks"), ("/device", "Agents")]
 )
 def test_exactly_one_navigation_entry_covers_each_path(path: str, label: str) -> None:
     assert [entry.label for entry in ENTRIES if entry.covers(path)] == [label]
@@ -21,7 +21,7 @@ def test_only_an_ip_address_becomes_a_link_to_proxmox_ve() -> None:
     assert [proxmox_url(text, "qemu/7") for text in ("", "example.org/x?")] == ["", ""]
 
 
-MAIN = ["Overview", "Reports", "Guests", "Updates", "CVEs", "Schedules", "Holds", "Notifications"]
+MAIN = ["Overview", "Tasks", "Reports", "Guests", "Updates", "CVEs", "Schedules", "Holds", "Notifications"]
 
 
 def menu(console: TestClient, path: str = "/console") -> tuple[list[str], list[str], bool]:
@@ -32,7 +32,7 @@ def menu(console: TestClient, path: str = "/console") -> tuple[list[str], list[s
     return next(labels), next(labels), folded.startswith(" open")
 
 
-def test_the_menu_shows_eight_entries_and_keeps_all_others_below_more(fleet: TestClient) -> None:
+def test_the_menu_shows_nine_entries_and_keeps_all_others_below_more(fleet: TestClient) -> None:
     shown, folded, is_open = menu(sign_in_as(fleet, "viewer", "without-nodes"))
     assert (shown, is_open) == (MAIN, False)
     assert [*shown, *folded] == [entry.label for entry in ENTRIES if entry.role == "viewer"]

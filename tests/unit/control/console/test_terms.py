@@ -40,7 +40,7 @@ def test_a_policy_keeps_the_options_that_have_no_words() -> None:
         "Packages left out": "nginx",
         "Snapshots kept": "at most 2",
         "Wait": "1 min",
-        "If a tested version has gone": "halt",
+        "If a tested version is unavailable": "halt",
     }
     assert shown.items() <= terms.settings(request).items()
 
@@ -52,4 +52,4 @@ def test_window_is_described_in_words(now: datetime) -> None:
 
 def test_the_orders_of_a_target_have_labels() -> None:
     labels = [terms.step_label(step) for step in ("first_patch", "try12_probe", "failed_check")]
-    assert labels == ["Try 1: patch", "Try 12: health check", "Failed check"]
+    assert labels == ["Attempt 1: patch", "Attempt 12: health check", "Failed check"]

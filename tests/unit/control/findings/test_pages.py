@@ -17,12 +17,12 @@ def test_an_empty_list_names_what_could_not_be_checked(console: TestClient, flee
         return console.get(PAGE).text
 
     page = check(None)
-    assert "No finding is open." not in page
+    assert "No open findings." not in page
     assert "Backups are not known for &lt;web&gt; (100)." in page
     assert [(gap["kind"], gap["total"]) for gap in fleet.get("/api/findings/unknown").json()["items"]] == [
         ("no_backup", 1)
     ]
-    assert "No finding is open." in check("")
+    assert "No open findings." in check("")
 
 
 def test_a_finding_needs_attention_until_it_is_muted(console: TestClient, fleet: TestClient) -> None:

@@ -55,14 +55,14 @@ def test_a_security_fix_that_the_admin_has_undone_needs_attention(sim: PackagedF
     sim.order("shop")
     sim.roll_back("shop")
     (state,) = overview_of(sim).states
-    assert (state.tone, state.title) == ("warn", "shop: 1 security fix held back")
-    assert "An admin has rolled back libssl 2." in said("status")
+    assert (state.tone, state.title) == ("warn", "shop: 1 security update held")
+    assert "Held: libssl 2, after a rollback by an admin" in said("status")
     if end == "seen":
         said("status --seen shop")
     else:
         sim.publish("libssl")
         sim.order("shop")
-    assert "An admin has rolled back libssl 2." not in said("status")
+    assert "Held: libssl 2, after a rollback by an admin" not in said("status")
 
 
 def test_the_report_of_a_patch_by_hand_tells_of_the_admins_rollback(sim: PackagedFleet, console: TestClient) -> None:
@@ -74,11 +74,11 @@ def test_the_report_of_a_patch_by_hand_tells_of_the_admins_rollback(sim: Package
     report = console.get(f"/console/reports/{key}").text
     assert "1 item needs attention" in report
     assert "An admin has rolled back cart 3, libssl 2." in report
-    assert [state.title for state in overview_of(sim).states] == ["shop: 1 security fix held back"]
+    assert [state.title for state in overview_of(sim).states] == ["shop: 1 security update held"]
     sim.check()
     sim.database.write_now(lambda tx: agent_store.change(tx, "pve1", last_seen=sim.now))
     listed = console.get("/console/guests").text
-    assert [f">{words}<" in listed for words in ("rolled back", "1 held back", "1 other")] == [True, True, False]
+    assert [f">{words}<" in listed for words in ("rolled back", "1 held", "1 other")] == [True, True, False]
 
 
 def test_the_list_of_guests_shows_a_rollback_after_a_dry_run(sim: PackagedFleet, console: TestClient) -> None:

@@ -26,7 +26,7 @@ def test_a_paused_maintenance_needs_attention(console: TestClient, fleet: TestCl
 def test_a_refused_form_keeps_its_input(console: TestClient, fleet: TestClient, now: datetime) -> None:
     Reporter(fleet).report(now, 1)
     form, action = "/console/new-maintenance", "/console/maintenances"
-    assert "Tick at least one node" in submit(console, form, action).text
+    assert "Select at least one node" in submit(console, form, action).text
     answer = submit(console, form, action, nodes="a1", parallel="99", allow_downtime="true")
     assert (answer.status_code, answer.text.count(" checked>")) == (422, 2)
     assert fleet.get("/api/maintenances").json()["total"] == 0
@@ -44,13 +44,13 @@ def test_only_a_ready_plan_is_started(console: TestClient, fleet: TestClient, no
     ("fields", "state", "expected"),
     [
         ({"state": "pending"}, "running", ""),
-        ({"step": "confirm", "patched": True}, "running", "done,done,done,running,to come"),
-        ({"step": "evacuate"}, "halted", "done,halted,to come,to come,to come"),
-        ({"step": "restore"}, "aborting", "done,done,left out,left out,running"),
+        ({"step": "confirm", "patched": True}, "running", "done,done,done,running,not started"),
+        ({"step": "evacuate"}, "halted", "done,halted,not started,not started,not started"),
+        ({"step": "restore"}, "aborting", "done,done,skipped,skipped,running"),
         (
             {"state": "failed", "step": "verify", "orders": {"evacuate": "x"}},
             "failed",
-            "done,done,left out,left out,done",
+            "done,done,skipped,skipped,done",
         ),
     ],
 )

@@ -193,7 +193,9 @@ def test_a_release_is_audited_and_ends_with_the_next_failure(
     assert submit(viewer, "/console/holds", action).status_code == 403
     assert submit(sign_in_as(fleet, "operator", "other"), "/console/holds", action).status_code == 404
     assert action in console.get(page_of(fleet, "shop")).text
-    assert "cart 2 is released. The next patch may install it." in submit(console, "/console/holds", action).text
+    assert (
+        "cart 2 is released. The next patch may install this version." in submit(console, "/console/holds", action).text
+    )
     entries = held.database.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None), 100, 0)[0])
     (entry,) = [one for one in entries if one.object == suspect["id"] and one.action == "exception.remove"]
     assert json.loads(entry.detail)["version"] == "2"

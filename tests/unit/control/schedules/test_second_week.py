@@ -303,7 +303,7 @@ def test_the_second_week_in_the_console(lab: Homelab, console: TestClient) -> No
     lab.publish_fix()
     assert_all_agree(lab, browser, AFTER_ROLLBACK)
 
-    page = browser.press("/console/guests/guest-103", "Leave alone", reason="the vendor updates it")
+    page = browser.press("/console/guests/guest-103", "Exclude", reason="the vendor updates it")
     assert "the vendor updates it" in words_of(page)
     assert_all_agree(lab, browser, WITHOUT_MAIL)
 

@@ -89,7 +89,9 @@ def test_overview_warns_of_a_schedule_that_the_node_policy_now_forbids(
     assert fleet.post("/api/schedules", json=body | {"reboot": "if-required"}).json()["warnings"] == []
     report_policy(fleet, now, operations=["patch"], warning="The policy file is empty.")
     page = console.get("/console").text
-    assert "Schedule web may not work as ordered: 1 warning</a><small>web1: The local policy of pve1 does not" in page
+    assert (
+        "Schedule web may not work as configured: 1 warning</a><small>web1: The local policy of pve1 does not" in page
+    )
     assert "Check the policy of pve1</a><small>The policy file is empty." in page
     assert "does not allow reboot" in console.get("/console/schedules/web").text
     assert "does not allow reboot" in fleet.put("/api/schedules/web", json=body | {"reboot": "always"}).text
@@ -149,7 +151,11 @@ def test_the_main_button_omits_a_guest_that_its_schedule_leaves_out(console: Tes
     page = console.get("/console").text
     assert "not scheduled" in page
     assert "excluded" not in page
-    assert "Dry run for 1 of 2" in page
+    assert "2 guests with security updates" in page
+    assert "Security updates for 1 guest<" in page
+    assert "Not counted here: web1 (not scheduled)." in page
+    assert "The dry run skips 1 guest that no schedule patches." in page
+    assert "Dry run for 1 guest<" in page
     assert 'name="without_unpatched"' in page
     submit(console, "/console", "/console/batches?updates=security", everything="true", without_unpatched="true")
     (batch,) = fleet.get("/api/patch-batches").json()["items"]
@@ -161,7 +167,10 @@ def test_the_failed_starts_of_one_guest_are_one_item() -> None:
     tries = [("101", "pve2"), ("101", "pve2"), ("102", "pve1"), ("101", "pve1")]
     items = attention._failed_tasks([start | {"about": vmid, "node": node} for vmid, node in tries])
     titles = [item.title for item in items]
-    assert titles == ["Task vzstart 101 failed 3 times on pve1, pve2", "Task vzstart 102 failed on pve1"]
+    assert titles == [
+        "Proxmox VE task vzstart 101 failed 3 times on pve1, pve2",
+        "Proxmox VE task vzstart 102 failed on pve1",
+    ]
 
 
 def test_security_updates_are_red_unless_a_run_is_near(fleet: TestClient) -> None:

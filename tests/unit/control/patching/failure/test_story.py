@@ -114,7 +114,7 @@ def test_all_views_show_the_hold_of_a_broken_guest(sim: TroubledFleet, fleet: Te
     (hold,) = fleet.get("/api/package-exceptions?suspects=true").json()["items"]
     assert hold["applies_to"] == "shop"
     assert fleet.get("/api/overview").json()["held"] == {"shop-app 2": ["shop"]}
-    assert "No package is held back" not in console.get(f"/console/guests/{shop.id}").text
+    assert "No package is held" not in console.get(f"/console/guests/{shop.id}").text
     sim.roll_back("shop")
     sim.order("shop")
     assert sim.pending() == {"shop": ["shop-app"]}

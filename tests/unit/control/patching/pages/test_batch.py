@@ -98,7 +98,7 @@ def test_the_question_names_a_guest_that_its_schedule_leaves_out(console: TestCl
     schedule = {"name": "w", "time": "sat 02:00", "exclude": {"vmids": [100]}}
     fleet.post("/api/schedules", json=schedule).raise_for_status()
     page = console.get(review_of_web1(console, fleet)).text
-    assert "now? That includes web1, which your schedules leave out." in page
+    assert "now? That includes web1, which no schedule patches." in page
 
 
 def test_the_review_the_batch_and_the_order_show_a_warning_of_the_gate(console: TestClient, fleet: TestClient) -> None:

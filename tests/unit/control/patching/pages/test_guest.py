@@ -24,13 +24,13 @@ def test_guest_patch_page_defaults_to_snapshot_probe_and_reboot(console: TestCli
 
 def test_it_says_why_a_guest_cannot_be_patched(console: TestClient) -> None:
     page = "/console/guests/guest-104/patch"
-    assert "It cannot be patched now. The guest is a template" in console.get(page).text
-    assert "Nothing was ordered. The guest is a template" in submit(console, page, page).text
+    assert "This guest cannot be patched now. The guest is a template" in console.get(page).text
+    assert "No task was started. The guest is a template" in submit(console, page, page).text
 
 
 def test_the_checkbox_orders_a_rehearsal(console: TestClient, fleet: TestClient) -> None:
     page = "/console/guests/guest-100/patch"
-    assert "Try it on a clone first" in console.get(page).text
+    assert "Test the updates on a clone first" in console.get(page).text
     submit(console, page, page, rehearse="true")
     assert fleet.get("/api/rollouts").json()["items"][0]["request"]["policy"]["rehearse"] is True
 
@@ -49,7 +49,7 @@ def test_a_rehearsal_is_refused_at_once_if_the_policy_of_the_node_lacks_it(fleet
 def test_several_guests_are_patched_with_reboot_images_and_updaters(console: TestClient, fleet: TestClient) -> None:
     form, guests = ("/console/guests", "/console/patch/selected"), ["guest-100", "guest-104"]
     preview = submit(console, *form, guest=guests, exclude="vim, git", skip="curl").text
-    for words in ("Patch 1 guest now", "Reboot if required", "Leave out curl", "Leave out git"):
+    for words in ("Patch 1 guest now", "Reboot if required", "Skip curl", "Skip git"):
         assert words in preview
     assert submit(sign_in_as(fleet, "viewer"), *form, guest=guests, step="patch").status_code == 403
     assert "Select at least one guest" in submit(console, *form, step="patch").text

@@ -10,7 +10,7 @@ PAGE = "/console/guests/guest-100"
 
 def test_a_hold_is_for_this_guest_until_it_is_released(console: TestClient, fleet: TestClient) -> None:
     assert (
-        "zlib is held back."
+        "zlib is held."
         in submit(console, PAGE, "/console/holds", guest_id="guest-100", package="zlib ", reason="vendor").text
     )
     assert "vendor" in console.get(PAGE).text
@@ -21,7 +21,7 @@ def test_a_hold_is_for_this_guest_until_it_is_released(console: TestClient, flee
 
 def test_a_pattern_without_a_known_package_is_held_with_a_hint(console: TestClient, fleet: TestClient) -> None:
     page = submit(console, PAGE, "/console/holds", guest_id="guest-100", package="zlib*", reason="vendor").text
-    assert "zlib* is held back." in page
+    assert "zlib* is held." in page
     assert "matches no package" in page
     again = fleet.post("/api/package-exceptions", json={"package": "zlib*", "reason": "vendor"})
     assert again.status_code == 201

@@ -61,7 +61,9 @@ def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
     assert windows(fleet) == []
     page = send(console, **FORM)
     assert "Containers with the tag web or db" in page.text
-    assert "now? It installs updates on containers with tag web or db, except those with the tag prod." in page.text
+    assert (
+        "now? The run installs updates on containers with tag web or db, except those with the tag prod." in page.text
+    )
     made = definition(fleet, "web")
     assert (made["exclude"]["tags"], made["reboot"], made["approvers"]) == (["prod"], "if-required", 1)
     assert windows(fleet) == ["30 2 * * sat#2"]
@@ -75,7 +77,7 @@ def test_the_preview_refuses_what_the_saving_refuses(console: TestClient, fleet:
         ({"name": "web"}, "There is a schedule"),
         ({}, "also patches"),
         ({"tags": "none"}, "no target fits"),
-        ({"days": []}, "Tick at least one day"),
+        ({"days": []}, "Select at least one day"),
         ({"time_zone": "Berlin/Europe"}, "Time zone: "),
         ({"duration_seconds": "long"}, "Length: "),
         ({"start": "25:00"}, "Start: "),
@@ -85,7 +87,7 @@ def test_the_preview_refuses_what_the_saving_refuses(console: TestClient, fleet:
         ({"dates.0.start": "24.12."}, "is not a date"),
         ({"dates.0.reason": "Freeze"}, "no first day"),
         ({"rings.0": "", "rings.2": "all"}, "Ring 3: the ring before takes all"),
-        ({"rings.2.tags": "db"}, "Choose what this ring takes"),
+        ({"rings.2.tags": "db"}, "Choose the members of this ring"),
         ({"probes.1": "tcp", "probes.1.subject": "http"}, "is not a probe"),
         ({"probes.1": "unit"}, "Probe 2: "),
     ):
@@ -127,6 +129,6 @@ def test_a_shared_window_outlives_its_schedule(console: TestClient, fleet: TestC
 def test_a_box_adds_the_careful_defaults(console: TestClient, fleet: TestClient) -> None:
     body = {"name": "old", "time": "sat 02:00", "policy": {"mode": "apply"}, "all": True, "careful": False}
     page = f"/console/schedules/{fleet.post('/api/schedules', json=body).json()['id']}"
-    assert "choose “Add the careful defaults”" in console.get(page).text
-    assert "Add the careful defaults" not in send(console, f"{page}/edit", step="save", careful="true").text
+    assert "choose “Add the default safeguards”" in console.get(page).text
+    assert "Add the default safeguards" not in send(console, f"{page}/edit", step="save", careful="true").text
     assert definition(fleet, "old")["policy"]["protect"] == "prefer-snapshot"

@@ -33,7 +33,7 @@ def test_ticks_outlast_the_preview(
     console: TestClient, fleet: TestClient, ticks: list[str], selected: list[str], excluded: list[str]
 ) -> None:
     preview = send(console, PAGE, guests=ticks, allow_downtime="true", parallel="3").text
-    assert "Let guests that cannot move go down" in press(console, preview, "Add schedule").text
+    assert "Stop guests that cannot migrate" in press(console, preview, "Add schedule").text
     made = definition(fleet, "nodes")
     assert (made["select"]["nodes"], made["exclude"]["nodes"]) == (selected, excluded)
     assert (made["maintenance"]["allow_downtime"], made["maintenance"]["parallel"]) == (True, 3)
