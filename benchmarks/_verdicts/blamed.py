@@ -8,8 +8,16 @@ _VERSION = r"[^\s,]*\d[^\s,]*"
 _AND = r"(?:, and |, | and )"
 _UPDATES = rf"{_NAME}(?: {_VERSION})?(?:{_AND}{_NAME} {_VERSION})*"
 _LIKELY_SUSPECT = r"\((?:very )?likely[^)]*\)"
-#: Each has a list of updates as its group. "One of these" and "a guess" blame none.
+#: A list in a record; a package that is as likely as the first suspect has no version there.
+_IN_RECORD = rf"{_NAME}(?: {_VERSION})?(?:{_AND}(?:\d+ more|{_NAME}(?: {_VERSION})?))*"
+#: Each has a list of updates as its group. Candidates, and what is "possible", "suspected" or "a guess", blame none.
 _CHARGES = (
+    # The field Cause, whose label stands only before its first value, and a headline.
+    rf"(?<!\S)(?<!broke )({_IN_RECORD}) \((?:confirmed|likely)\b",
+    rf"failing after the update of ({_NAME})",
+    # The reason of a hold.
+    rf"(?<!\S)({_NAME} {_VERSION}) (?:broke \S+(?:, \S+)* \(confirmed|caused a regression on)",
+    # The sentences of releases before 0.9.0.
     rf"[Tt]he (?:likely update|likely cause|cause) is (?:among )?(?!not |unknown|one of )({_UPDATES})",
     rf"likely from ({_NAME})",
     rf"Suspect: ({_UPDATES}) {_LIKELY_SUSPECT}",
@@ -33,8 +41,13 @@ def updates(text: str) -> set[str]:
 
 
 def held(text: str) -> set[str]:
-    """Return the packages that a text keeps from other guests."""
-    return _listed(text, rf"[Oo]ther guests and hosts (?:do not get|skip) ({_UPDATES})")
+    """Return the packages that a text lists under Held, or keeps from other guests."""
+    return _listed(
+        text,
+        rf"[Oo]ther guests and hosts (?:do not get|skip) ({_UPDATES})",
+        rf"\bHeld: ({_NAME} {_VERSION}(?:{_AND}{_NAME} {_VERSION})*)",
+        rf"(?<!\S)({_IN_RECORD}), until (?:a newer version|the faulty update)",
+    )
 
 
 def _listed(text: str, *patterns: str) -> set[str]:

@@ -168,9 +168,11 @@ class Trial:
     def is_named(self) -> bool:
         """Return whether the guest is broken, and a mail has given the harmful update as the cause.
 
-        Only the first sentence of the cause counts: the next ones list all that the service uses.
+        Only the first value of the field Cause counts: the next ones list updates that are merely as likely.
         """
-        cause = self.story.get("cause", "").partition(". ")[0]
+        fields = (self.story.get("record") or {}).get("fields", ())
+        released = self.story.get("cause", "").partition(". ")[0]
+        cause = next((one["values"][0] for one in fields if one["name"] == "cause"), released)
         if self.result != "broken" or self.guilty.isdisjoint(word.rstrip(".,:;") for word in cause.split()):
             return False
         return any(cause in " ".join(mail.split()) for mail in self.mails)

@@ -22,6 +22,14 @@ _CRASH = re.compile(r"(\S+: )?Main process exited, code=dumped, status=\d+/(SEGV
 #: An exit code gives no reason, and a line number points into a configuration file.
 _NO_REASON = re.compile(r"(?i)process exited|failed with result|exited with|\bline \d")
 _PATH = re.compile(r"(?<![\w.])/[\w.@+/-]+")
+#: What each value of ``Cause.evidence`` means.
+EVIDENCE = {
+    "crash": "the updated program crashes",
+    "start": "the updated program does not start",
+    "load": "a file of that update cannot be loaded",
+    "confirmed": "an earlier downgrade of this version fixed the failure",
+    "earlier": "the error message mentions a file of that update",
+}
 
 
 @dataclass(frozen=True)

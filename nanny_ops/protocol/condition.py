@@ -20,6 +20,8 @@ WORDS: dict[ConditionState, str] = {
     "unknown": "health unknown",
     "regressed": "has a regression",
 }
+#: The fields of a brief story that no view folds away.
+_IN_BRIEF: tuple[FieldName, ...] = ("status", "failure", "data_loss", "action")
 #: The fields of a record that ``Story.notes`` holds.
 _IN_NOTES: tuple[FieldName, ...] = ("installed", "downgraded", "pending", "restarted", "safeguards", "note")
 
@@ -132,6 +134,15 @@ class Story:
         """Return the story with another headline, or with other values in the given fields of its record."""
         return self.with_record(self.as_record().replacing(headline, **facts))
 
+    def overview(self) -> ResultRecord:
+        """Return the fields that a view always shows: all, or of a brief story only the essential ones."""
+        return self.as_record().only(*_IN_BRIEF) if self.is_brief else self.as_record()
+
+    def details(self) -> ResultRecord:
+        """Return the fields that :meth:`overview` lacks; a view may fold them away."""
+        shown = self.overview().fields
+        return ResultRecord(fields=[one for one in self.as_record().fields if one not in shown])
+
     def heading(self, condition: Condition) -> str:
         """Return the words above the story: the health status, or the rollback of a guest that works again."""
         if condition.needs_attention or condition.has_failure or not self.lost_data:
@@ -162,7 +173,7 @@ class Story:
 
     def main_facts(self) -> list[str]:
         """Return the labelled lines for an overview."""
-        return record_text.labelled(self.as_record().only("status", "failure")) if self.is_brief else self.facts()
+        return record_text.labelled(self.overview().replacing(action=None))
 
     def evidence(self) -> list[str]:
         """Return the labelled lines of Failure and Log."""

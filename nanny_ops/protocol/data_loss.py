@@ -8,8 +8,10 @@ from nanny_ops.protocol.text import local_times
 from nanny_ops.protocol.text.clock import parse_reported
 from nanny_ops.protocol.text.duration import in_words
 
+#: For a rollback whose times are unknown.
+UNTIMED = "changes made since the snapshot were discarded"
 #: A failed rollback may have ended before or after it restored the disks.
-UNCERTAIN = "unknown: if the rollback restored the disks, changes made since the snapshot were discarded"
+UNCERTAIN = f"unknown: if the rollback restored the disks, {UNTIMED}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -45,5 +47,5 @@ def _without_times(rollbacks: int, seconds: int | None) -> str:
         total = "" if seconds is None else f" ({in_words(seconds)} in total)"
         return f"{rollbacks} rollbacks discarded the changes made since their snapshots{total}"
     if seconds is None:
-        return "changes made since the snapshot were discarded"
+        return UNTIMED
     return f"changes made in the {in_words(seconds)} between the snapshot and the rollback were discarded"

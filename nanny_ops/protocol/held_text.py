@@ -18,7 +18,7 @@ _CAUSES: dict[Proof, str] = {
     "rehearsal": "{} (broke a clone, which has no network)",
     "installation": "{} (confirmed: the installation failed)",
     "suspected": "{} (suspected)",
-    "undecided": "not found yet; the candidates are {}",
+    "undecided": "not found yet; candidates: {}",
 }
 
 

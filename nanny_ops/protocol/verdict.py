@@ -732,7 +732,7 @@ class TargetVerdict:
 
     def as_text(self) -> str:
         """Return its main fields in one line, for a place that holds a single string, such as the reason of a task."""
-        return " ".join(map(_as_reported, self.headlines()))
+        return phrases.sentences(record_text.labelled(self.record().only(*MAIN_FIELDS)))
 
     def lines(self) -> list[str]:
         """Return its record as labelled lines. This and the next three methods are kept for released programs."""

@@ -9,15 +9,19 @@ from nanny_ops.control.guests.store import record_store
 from nanny_ops.protocol.logic import target_key
 
 #: A name that neither a shell nor the CLI takes for something else, such as the verb of ``patch list``.
-_USABLE = re.compile(r"(?!(?:batch|cancel|downgrade|list|log|now|release|run|show|watch)$)[A-Za-z][A-Za-z0-9.-]*")
+_USABLE = re.compile(
+    r"(?!(?:all|batch|cancel|downgrade|everything|host|list|log|now|release|run|show|watch)$)"
+    r"(?!(?:(?:lxc|qemu|vm|ct)-[0-9]+|[A-Z]+)$)"  # a VMID with its type, or a placeholder such as GUEST
+    r"[A-Za-z][A-Za-z0-9.-]*"
+)
 
 
 def in_command(tx: Tx, team_id: str, scope: str, target: str) -> str:
-    """Return the first of a guest's VMID, name and id that no other guest of its team has; empty for a host."""
+    """Return the first of a guest's name, VMID and id that no other guest of its team has; empty for a host."""
     vmid = target_key.parse(target).vmid
     if not vmid:
         return ""
-    words = tx.found(("guests with shared VMIDs", team_id), lambda: _instead_of_vmids(tx, team_id))
+    words = tx.found(("guests in commands", team_id), lambda: _words(tx, team_id))
     return words.get((scope, int(vmid)), vmid)
 
 
@@ -40,11 +44,10 @@ def of_host(name: str) -> str:
     return name if re.fullmatch(r"[\w.-]+", name) else "NAME"
 
 
-def _instead_of_vmids(tx: Tx, team_id: str) -> dict[tuple[str, int], str]:
+def _words(tx: Tx, team_id: str) -> dict[tuple[str, int], str]:
+    """Return the word for each guest for which that is not its VMID."""
     guests = record_store.names(tx, team_id)
     vmids, names = Counter(guest.vmid for guest in guests), Counter(guest.name for guest in guests)
-    return {
-        (guest.scope, guest.vmid): guest.name if names[guest.name] == 1 and _USABLE.fullmatch(guest.name) else guest.id
-        for guest in guests
-        if vmids[guest.vmid] > 1
-    }
+    words = {(guest.scope, guest.vmid): guest.id for guest in guests if vmids[guest.vmid] > 1}
+    named = [guest for guest in guests if names[guest.name] == 1 and _USABLE.fullmatch(guest.name)]
+    return words | {(guest.scope, guest.vmid): guest.name for guest in named}

@@ -7,10 +7,12 @@ from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import story
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
 from nanny_ops.protocol.logic.opinion import statement
 from nanny_ops.protocol.logic.timeline import plan_of, with_timeline
+from nanny_ops.protocol.text import phrases
 
 RULE = "failed-patch"
 #: The rule with which the node judges whether a regression is the subject of the question.
@@ -58,10 +60,11 @@ def _is_about_other_trouble(diagnosis: Diagnosis) -> bool:
 
 
 def _cause(words: str, failure: Story) -> Cause:
+    record = failure.as_record()
     return Cause(
         rule=RULE,
         title=f"{words.capitalize()} after a patch: {failure.gist()} {failure.cause}".strip(),
         confidence="Medium",  # somebody may have repaired it since its last check
-        evidence=failure.facts(),
-        plan=[PlanStep(text=failure.next_step)],
+        evidence=record_text.labelled(record.replacing(action=None)),
+        plan=[PlanStep(text=phrases.sentence(action)) for action in record.values("action")],
     )

@@ -76,7 +76,7 @@ def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
         verdict, agent = patch_verdict.of(patch), agent_store.find(tx, patch.agent_id)
         done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or EPOCH) - TICK)
         if verdict.breakage and agent and INVESTIGATION in agent.features and (agent.id, patch.target) not in done:
-            issue = f"After {patch.id}: {' '.join(verdict.headlines())}"
+            issue = f"After {patch.id}: {verdict.as_text()}"
             request = replace(request_for(agent.id, patch.target, issue), priority="high")
             yield Trigger(FAILED_PATCH, patch.team_id, patch.id, request)
 

@@ -342,7 +342,7 @@ def _after_patch(run: MaintenanceRun, node: MaintenanceNode) -> None:
     verdict = run.judge(node)
     if run.request.halt_on == "verdict" and verdict.level in DOWN and not run.progress.aborted_by:
         outlook = "The node is not rebooted until you resume the maintenance." if node.step == "confirm" else ""
-        run.set_state("halted", "halted", f"{node.name}, patch: {' '.join(verdict.headlines())} {outlook}".strip())
+        run.set_state("halted", "halted", f"{node.name}, patch: {verdict.as_text()} {outlook}".strip())
     elif node.step == "confirm" and run.request.policy.repair and not run.progress.aborted_by:
         place = patch_status.place_of(maintenance_order.agent_of(run, node))
         if _is_broken(run, place):

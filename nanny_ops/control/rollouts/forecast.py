@@ -352,5 +352,5 @@ def _cautions(known: patch_status_store.Upkeep, packages: Sequence[PlannedPackag
 
 def _last_failure(own: FailureHistory) -> str:
     if own.refused_here:
-        return held_versions.cause(own.refused_here, "installation")
+        return f"The installation of {held_versions.describe(own.refused_here)} failed."
     return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."

@@ -211,7 +211,7 @@ def _cause(target: Target) -> str:
     """Return why a target has failed; what broke and the suspect are never cut."""
     verdict = rollout_verdict.of(target)
     if verdict.breakage:
-        return " ".join(verdict.headlines())
+        return verdict.as_text()
     return shortened(target.reason, 300) or target.outcome or ""
 
 

@@ -44,7 +44,7 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
     stops = any(reason.entry.level in DOWN and reason.code not in accepted for reason in verdict.reasons)
     if terms.halt_on == "verdict" and goes_on and stops:
         target.step = "patch" if target.state == "pending" else target.step
-        target.state, target.reason = "failed", " ".join(verdict.headlines())
+        target.state, target.reason = "failed", verdict.as_text()
         verdict = _judge(tx, terms, target)
     elif (target.state, target.step) == ("pending", "reboot") and verdict.reason("would_not_start"):
         target.state, target.reason = "missed", "Patched, but not rebooted, since a service would not start again."

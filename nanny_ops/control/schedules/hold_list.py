@@ -23,6 +23,7 @@ from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol import held_text
 from nanny_ops.protocol.package_exception import PackageException, ProposedHold
 from nanny_ops.protocol.patch_order import HoldScope
 from nanny_ops.protocol.text.clock import stamp
@@ -213,7 +214,7 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
     return PackageException(
         id=suspect.id,
         package=suspect.package,
-        reason=f"It {suspect.charge}.",
+        reason=f"{held_text.describe([(suspect.package, suspect.version)])} {suspect.charge}.",
         scope=scope,
         tag="",
         agent_id=_key(targets[0]) if scope == "host" else "",

@@ -18,11 +18,6 @@ SUBJECT = "recent patches"
 MAX_NAMED = 5
 #: The name of a package, as opposed to an image or an application.
 _PACKAGE = re.compile(r"[a-z0-9][a-z0-9+.-]*")
-_EVIDENCE = {
-    "crash": "The updated program crashes",
-    "start": "The updated program does not start",
-    "load": "A file of that update cannot be loaded",
-}
 
 
 @dataclass(kw_only=True)
@@ -109,7 +104,7 @@ def _measured(survey: Survey, found: Regression, age: float | None, *, is_curren
         fact,
         change=f"the update of {first.name}{earlier} to {first.version or 'another version'}",
         age=next((patch.age for patch in recent_patches(survey).patches if patch.id == first.patch_id), age),
-        cause=_EVIDENCE[cause.evidence],
+        cause=failure_cause.EVIDENCE[cause.evidence].capitalize(),
         is_likely=True,
         command=_command(survey) if is_meant and not (is_application or first.foreign) else "",
         installer=foreign_words.installation(first.name, first.foreign).rstrip(".") if first.foreign else "",

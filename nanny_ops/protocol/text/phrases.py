@@ -4,7 +4,24 @@ from collections.abc import Iterable
 
 #: First words whose case may change. Any other first word may be the name of a package or a service.
 _COMMON_WORDS = frozenset(
-    {"a", "after", "an", "it", "its", "no", "nothing", "on", "one", "page", "socket", "the", "there", "this", "whether"}
+    {
+        "a",
+        "after",
+        "an",
+        "by",
+        "it",
+        "its",
+        "no",
+        "nothing",
+        "on",
+        "one",
+        "page",
+        "socket",
+        "the",
+        "there",
+        "this",
+        "whether",
+    }
 )
 
 

@@ -11,6 +11,9 @@ from nanny_ops.cli.terminal.value_format import written
 if TYPE_CHECKING:
     from nanny_ops.protocol.condition import Condition, Story
 
+#: Scripts may match these released words.
+_PIPED_WORDS = {"given_up": "given up"}
+
 
 def cell(row: Mapping[str, Any]) -> str:
     """Format the condition for a list; on a terminal only one that needs attention, so that it stands out."""
@@ -36,14 +39,17 @@ def fields(row: Mapping[str, Any]) -> dict[str, str]:
     """Return the condition and the whole story for a detail view."""
     if not row.get("condition"):
         return {}
+    from nanny_ops.protocol import record_text
+
     condition, story = _read(row)
+    record = story.as_record()
     since = f" since {written(condition.since)}" if condition.since else ""
-    label = "failure" if story.headlines() else "notes"
-    words = condition.state if is_piped() and not condition.needs_attention else condition.words
-    if story.is_brief and not is_piped():
-        details = "\n".join(story.facts()[1:])
-        return {"condition": words + since, label: story.summary, "next step": story.next_step, "details": details}
-    return {"condition": words + since, label: "\n".join(story.facts()), "next step": story.next_step}
+    if not is_piped():
+        return {"health status": story.heading(condition) + since, "details": "\n".join(record_text.labelled(record))}
+    words = _PIPED_WORDS.get(condition.state, condition.words) if condition.needs_attention else condition.state
+    facts = record.replacing(action=None)
+    label = "failure" if facts.replacing(note=None).fields else "notes"
+    return {"condition": words + since, label: "\n".join(record_text.labelled(facts)), "next step": story.next_step}
 
 
 def _read(row: Mapping[str, Any]) -> tuple["Condition", "Story"]:

@@ -20,11 +20,13 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import next_run
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 from nanny_ops.protocol.report import as_text, last_night
 from nanny_ops.protocol.rollout import FINAL_STATES
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.verdict import PASSED
 
@@ -110,7 +112,11 @@ def went_well(order: Any) -> bool:
 
 def _reason(order: Any) -> str:
     verdict = patch_verdict.read(order.verdict) if order.verdict else None
-    return " ".join(verdict.lines()) if verdict and (verdict.breakage or verdict.marks()) else str(order.reason)
+    return (
+        phrases.sentences(record_text.labelled(verdict.record()))
+        if verdict and (verdict.breakage or verdict.marks())
+        else str(order.reason)
+    )
 
 
 def _was_unprotected(order: Any) -> bool:

@@ -13,11 +13,12 @@ from nanny_ops.control.patching.failure import patch_story
 from nanny_ops.control.release_upgrades import table
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.readiness import ReadinessRow, state_text
 from nanny_ops.protocol.text.clock import EPOCH
-from nanny_ops.protocol.verdict import TargetVerdict
+from nanny_ops.protocol.verdict import MAIN_FIELDS, TargetVerdict
 
 #: Targets whose result is told in sentences; all are in the rows.
 MAX_TOLD = 3
@@ -31,7 +32,8 @@ def failure_story(view: FleetView, args: Filter) -> ToolResult:
     told = []
     for target in troubled[:MAX_TOLD]:
         own = view.story_of(target)
-        told.append(" ".join([f"{target.ref}: {own.words}.", *(own.story.lines() if own.story else ())]))
+        fields = record_text.labelled(own.story.as_record()) if own.story else []
+        told.append("\n".join([f"{target.ref}: {own.words}", *fields]))
     if others := troubled[MAX_TOLD:]:
         told.append(f"Also ask about {listed(others)}.")
     summary = "\n\n".join(told) or f"No lasting failure of a patch is known for {listed(targets)}."
@@ -49,8 +51,8 @@ def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
             continue
         order = order_store.find(view.tx, row.id)
         if order and (verdict := _final(view, order, patch_verdict.read(row.verdict))).reason(*_UNDONE):
-            lines = [*patch_story.of(view.tx, order, verdict).headlines(), *explanation.lines(view.tx, order.id)]
-            found[target] = order, " ".join(lines)
+            record = patch_story.of(view.tx, order, verdict).as_record().only(*MAIN_FIELDS, "planned")
+            found[target] = order, "\n".join([*record_text.labelled(record), *explanation.lines(view.tx, order.id)])
     if not found:
         searched = f" among the fleet's newest {SEARCHED} patches" if len(orders) == SEARCHED else ""
         summary = f"No stored patch of {listed(targets)} was rolled back{searched}."

@@ -107,14 +107,14 @@ def still_run(names: Collection[str]) -> str:
 def restart_step(services: Sequence[StaleService], target: str, named: str) -> str:
     """Return the commands that renew some services, with their cost; ``named`` stands for the target."""
     if target_key.parse(target).is_host:  # its spared services carry the cluster, the storage and the guests
-        return f"Restart each on the host when its guests can spare it, or run 'nanny-ops reboot {named}'."
+        return f"restart each service when the host's guests can tolerate that, or run 'nanny-ops reboot {named}'"
     if len(services) > MAX_RESTARTS or not all(map(_can_be_restarted, services)):
-        return f"Run 'nanny-ops reboot {named}'; the guest is down meanwhile."
+        return f"run 'nanny-ops reboot {named}'; the guest is down during the reboot"
     start = ["nanny-ops", "order", "run", "restart", "--guest", named, "--set"]
     commands = " and ".join(f"'{shlex.join([*start, f'unit={one.name}', '--watch'])}'" for one in services)
     if any(_ENGINE.match(one.name) for one in services):
-        return f"Run {commands}; that may stop all containers, and those without a restart policy stay down."
-    return f"Run {commands}; that cuts off connections and work in progress."
+        return f"run {commands}; the restart may stop all containers, and those without a restart policy stay down"
+    return f"run {commands}; the restart interrupts connections and work in progress"
 
 
 def _can_be_restarted(service: StaleService) -> bool:

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from nanny_ops.control.agents.store import agent_store
@@ -20,29 +20,47 @@ from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.diagnosis import failure_cause, foreign_words
-from nanny_ops.protocol import downgrade, updater
+from nanny_ops.protocol import downgrade, result_record, updater
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.exclusion import TAG
 from nanny_ops.protocol.image_name import is_image, names_one_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.regression import FAILS, Regression
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
 
-VENDOR_RISK = "With --allow-vendor the older version may damage that data, so it needs a new snapshot or backup."
+VENDOR_RISK = "the older version may damage migrated data, so --allow-vendor needs a new snapshot or backup"
 FOREIGN = "installed outside nanny-ops"
-TRIED = "The last search found no faulty update."
+TRIED = "the last search found no faulty update"
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, kw_only=True)
 class Offer:
-    """Sentences for the next step, and the command in them that changes the target; empty if there is none."""
+    """The values that a downgrade or a search adds to the record of a failure."""
 
-    text: str = ""
+    actions: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    #: The command in the first action that changes the target; empty if there is none.
     command: str = ""
-    #: After a downgrade, the sentence with which the story begins; the text is then its only next step.
-    state: str = ""
-    #: Why there is no offer, as a sentence.
+    #: After a downgrade, its result; the actions are then the only ones of the story.
+    status: str = ""
+    #: Why there is no offer.
     obstacle: str = ""
+
+    def record(self) -> ResultRecord:
+        """Return its values in their fields."""
+        return result_record.of(status=self.status, note=self.notes, action=self.actions)
+
+    @property
+    def state(self) -> str:
+        """Return its status as a sentence, for a released field."""
+        return phrases.sentence(self.status)
+
+    @property
+    def text(self) -> str:
+        """Return its actions and notes as sentences, for a released field."""
+        return phrases.sentences([*self.actions, *self.notes])
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,7 +101,7 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
     """Return the downgrade of a failure's cause; without a cause the search, or else an investigation."""
     cause = [one for one in known.cause.updates if one.is_installed] if known.cause else []
     if cause and cause[0].foreign:
-        return Offer(foreign_words.way_back(cause[0]))  # its command is for the target's own shell
+        return Offer(actions=[phrases.value(foreign_words.way_back(cause[0]))])  # for the target's own shell
     used = [one for one in known.symptom.suspects if one.is_installed]
     own = [one.name for one in failure_cause.own_updates(known.symptom) if one.is_installed]
     others = {one.source or one.name: FOREIGN for one in used if one.foreign}
@@ -92,8 +110,10 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
     if not found.obstacle:
         return found
     if cause:
-        return Offer(f"{found.obstacle} Install the older version by hand, or go back to a snapshot or backup.")
-    return Offer(f"{found.obstacle} To look for the cause, run 'nanny-ops investigate {named}'.")
+        return Offer(
+            notes=[found.obstacle], actions=["install the older version by hand, or restore a snapshot or backup"]
+        )
+    return Offer(notes=[found.obstacle], actions=[f"to look for the cause, run 'nanny-ops investigate {named}'"])
 
 
 def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
@@ -103,14 +123,14 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
 
 
 def ended(own: FailureHistory) -> str:
-    """Return a sentence if a check has shown the end of a symptom after the downgrade of one of its suspects."""
+    """Return a status if a check has shown the end of a symptom after the downgrade of one of its suspects."""
     downgraded = set(own.downgraded).intersection(own.undone)
     over = [one for one in own.regressions if not one.symptom.is_open and downgraded.intersection(one.likely)]
     if any(one.confirmed for one in over):
-        return "The symptom has ended after a downgrade."
+        return "a downgrade fixed the failure"
     if any(one.symptom.signal == CRASH for one in over):
-        return "No crash was seen since a downgrade."
-    return "It needs no repair since a downgrade." if downgraded and own.restored_at >= own.undone_at else ""
+        return "no crash was seen since the downgrade"
+    return "working again since the downgrade" if downgraded and own.restored_at >= own.undone_at else ""
 
 
 def has_failed_since(symptom: Regression, changed_at: datetime) -> bool:
@@ -136,7 +156,7 @@ def of(
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
     recent = [one for one in recent_updates.of(tx, status) if is_plain_name(one.source)]
     if status is None or (recent and not _is_allowed(tx, status)):
-        return Offer(obstacle="The policy or the agent of its node allows no downgrade and no search.")
+        return Offer(obstacle="the node's policy or agent allows no downgrade and no search")
     left_out = {name: why for name, why in (others or {}).items() if is_plain_name(name.removeprefix(updater.PREFIX))}
     if any(is_image(one.source) for one in recent) and not _allows_images(tx, status):
         left_out |= {one.source: "the node's policy forbids that" for one in recent if is_image(one.source)}
@@ -148,13 +168,15 @@ def of(
     if causes := downgrade.named(updates, likely):
         found = _of_suspect(causes[0], target)
     elif likely and not downgrade.named([*recent, *(one.update for one in record.downgraded)], likely):
-        found = Offer(obstacle="nanny-ops cannot downgrade that update.")
+        found = Offer(obstacle="nanny-ops cannot downgrade this update")
     else:
         found = _search(target, updates, _holds(tx, status, updates, seen_at) if updates else [], own, left_out)
         if len(updates) < len(recent):
-            found = Offer(obstacle=TRIED) if found.obstacle else _joined(Offer(TRIED), found)
+            found = Offer(obstacle=TRIED) if found.obstacle else replace(found, notes=[TRIED, *found.notes])
     if target.is_excluded and found.command:
-        return _joined(found, Offer("--ignore-exclusion changes the guest although an admin has excluded it."))
+        return replace(
+            found, notes=[*found.notes, "an admin excluded this guest; --ignore-exclusion overrides the exclusion"]
+        )
     return found
 
 
@@ -173,38 +195,38 @@ def _search(
     if not scope.tried:
         return Offer(obstacle=_no_search(left_out))
     line = target.command("--search", *(["--allow-vendor"] if with_vendors else []))
-    search = Offer(f"To test whether an update causes the failure, run '{line}'.", line)
-    risk = f"The update of {join_names(vendors)} may have migrated data. {VENDOR_RISK}"
-    return _joined(
-        search, Offer(risk if with_vendors else "It keeps all data."), Offer(downgrade_search.omission(left_out))
+    risk = (
+        f"the update of {join_names(vendors)} may have migrated data; {VENDOR_RISK}"
+        if with_vendors
+        else "the search keeps all data"
     )
+    omitted = phrases.value(downgrade_search.omission(left_out))
+    action = f"to test whether an update causes the failure, run '{line}' ({risk})"
+    return Offer(actions=[action], notes=[omitted] if omitted else [], command=line)
 
 
 def _no_search(left_out: dict[str, str]) -> str:
     listed = join_names(f"{name} ({why})" for name, why in left_out.items())
-    return f"No search is possible, because no recent update can be downgraded{f': {listed}' if listed else ''}."
-
-
-def _joined(*parts: Offer) -> Offer:
-    text = " ".join(one.text for one in parts if one.text)
-    return Offer(text, next((one.command for one in parts if one.command), ""))
+    return f"no search is possible, because no recent update can be downgraded{f': {listed}' if listed else ''}"
 
 
 def _of_suspect(update: RecentUpdate, target: _Target) -> Offer:
     refusal = downgrade.refusal(update.source, [update], target.seen_at)
-    fix = " That removes a security fix." if any(one.security for one in update.packages) else ""
+    fix = " (this removes a security update)" if any(one.security for one in update.packages) else ""
     if refusal is None:
         line = target.command(update.source)
-        return Offer(f"To take the update of {update.source} back and keep all data, run '{line}'.{fix}", line)
+        return Offer(actions=[f"to downgrade {update.source} and keep all data, run '{line}'{fix}"], command=line)
     if refusal.code == "vendor":
-        risk = f"The update of {update.source} counts as a vendor's release, and may have migrated its data."
+        risk = f"the update of {update.source} counts as a vendor release, and may have migrated data"
         if target.is_host:
-            return Offer(f"{risk} A host has no snapshot, so it is not downgraded; install the older version by hand.")
+            by_hand = "install the older version by hand; nanny-ops does not downgrade a vendor release on a host"
+            return Offer(actions=[by_hand], notes=[f"{risk}, and a host has no snapshot"])
         line = target.command(update.source, "--allow-vendor")
-        return Offer(f"{risk} If its maker supports going back, run '{line}'.{fix} {VENDOR_RISK}", line)
+        action = f"if the vendor of {update.source} supports a downgrade, run '{line}'{fix}; {VENDOR_RISK}"
+        return Offer(actions=[action], notes=[risk], command=line)
     if refusal.code in {"kernel", "certificates"}:
-        return Offer(refusal.text)
-    return Offer(f"The previous version of {update.source} is not saved, so it cannot be downgraded.")
+        return Offer(actions=[phrases.value(refusal.text)])
+    return Offer(notes=[f"a downgrade is not possible, because the previous version of {update.source} was not saved"])
 
 
 def has_exclusion(tx: Tx, status: Upkeep | None) -> bool:

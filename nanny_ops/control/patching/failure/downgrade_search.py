@@ -66,4 +66,4 @@ def omission(left_out: Mapping[str, str]) -> str:
     """Return a sentence on the updates that a search leaves out; empty without any."""
     if not left_out:
         return ""
-    return f"The search leaves out {first_of([f'{name} ({why})' for name, why in left_out.items()], MAX_LISTED)}."
+    return f"The search skips {first_of([f'{name} ({why})' for name, why in left_out.items()], MAX_LISTED)}."

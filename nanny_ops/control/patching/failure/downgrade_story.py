@@ -1,6 +1,7 @@
-"""The story of a target after a downgrade: one sentence of state, and the next step."""
+"""The status of a target after a downgrade, and the next actions."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
@@ -27,15 +28,18 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
     further = downgrade_offer.for_regression(tx, place, named, known)
     if not done:
         if symptom.state == FAILS and known.cause and any(one.still_runs for one in known.cause.updates):
-            state = f"The faulty update was replaced, but {symptom.service} has not been restarted since."
-            return Offer(_restart_and_check([StaleService(name=symptom.service)], place, named), state=state)
+            state = f"the faulty update was replaced, but {symptom.service} was not restarted since"
+            return Offer(status=state, actions=_restart_and_check([StaleService(name=symptom.service)], place, named))
         return further
     is_checked = known.last_seen_at >= done[-1].at and not any(one.waits_for for one in done)
     if not (is_checked and downgrade_offer.has_failed_since(symptom, done[-1].at)):
-        state = f"Whether the downgrade of {_sources(done)} has ended the fault is not known yet."
-        start = "Use the function that failed once, then run" if symptom.signal in COUNTED else "To check that, run"
-        return Offer(f"{start} 'nanny-ops patch {named} --dry-run'.", state=state)
-    return _in_vain(tx, status, f"The downgrade of {_sources(done)} has not ended the fault.", done, named, further)
+        if symptom.signal not in COUNTED:
+            return Offer(status=_not_verified(done), actions=[_verify(named)])
+        return Offer(
+            status=f"{_not_verified(done)}, because the failed request or job was not repeated since",
+            actions=[f"repeat the failed request or job once, and then run 'nanny-ops patch {named} --dry-run'"],
+        )
+    return _in_vain(tx, status, f"the downgrade of {_sources(done)} did not fix the failure", done, named, further)
 
 
 def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
@@ -45,42 +49,49 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
         return further
     if services := downgrade_effect.waiting(status, done):
         return _not_in_effect(done, services, place, named)
-    state = f"No check has shown a repair since the downgrade of {_sources(done)}."
     if any(one.waits_for for one in done):  # no check has followed the restart
-        return Offer(f"To check it, run 'nanny-ops patch {named} --dry-run'.", state=state)
+        return Offer(status=_not_verified(done), actions=[_verify(named)])
+    state = f"no health check passed since the downgrade of {_sources(done)}"
     found = _in_vain(tx, status, state, done, named, further)
     # With no downgrade left to try, the repair and the rollback must stay in sight.
-    return found if further.command else Offer(f"{state} {found.text}")
+    return found if further.command else replace(found, status="", notes=[state, *found.notes])
 
 
-def reinstall_step(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
-    """Return the offer to undo a downgrade that has not helped, with the security fixes that are missing."""
+def _reinstall(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
+    """Return the action that undoes a downgrade, with the security updates that are missing."""
     command = downgrade_offer.reinstall_command(named, updates, is_excluded=is_excluded)
     names = join_names(dict.fromkeys(one.source for one in updates))
-    step = f"To install the update of {names} again and end its hold, run '{command}'."
+    action = f"to reinstall the update of {names} and release its hold, run '{command}'"
     if fixes := [one.source for one in updates if any(package.security for package in one.packages)]:
-        return f"A security fix of {join_names(fixes)} is missing now. {step}"
+        return f"{action} (a security update of {join_names(fixes)} is missing until then)"
     if any(package.security is None for one in updates for package in one.packages):
-        return f"A security fix may be missing now. {step}"
-    return step
+        return f"{action} (a security update may be missing until then)"
+    return action
 
 
 def _in_vain(
     tx: Tx, status: Upkeep | None, state: str, done: Sequence[Downgraded], named: str, further: Offer
 ) -> Offer:
-    step = reinstall_step(named, [one.update for one in done], is_excluded=downgrade_offer.has_exclusion(tx, status))
-    return Offer(f"{step} {further.text}".strip(), further.command, state)
+    again = _reinstall(named, [one.update for one in done], is_excluded=downgrade_offer.has_exclusion(tx, status))
+    return Offer(status=state, actions=[*further.actions, again], notes=further.notes, command=further.command)
 
 
 def _not_in_effect(done: Sequence[Downgraded], services: Sequence[StaleService], place: Place, named: str) -> Offer:
     running = downgrade_effect.still_run([one.name for one in services])
-    state = f"The downgrade of {_sources(done)} is not yet in effect: {running}."
-    return Offer(_restart_and_check(services, place, named), state=state)
+    state = f"the downgrade of {_sources(done)} is not yet in effect: {running}"
+    return Offer(status=state, actions=_restart_and_check(services, place, named))
 
 
-def _restart_and_check(services: Sequence[StaleService], place: Place, named: str) -> str:
-    restart = downgrade_effect.restart_step(services, place[1], named)
-    return f"{restart} Then check with 'nanny-ops patch {named} --dry-run'."
+def _restart_and_check(services: Sequence[StaleService], place: Place, named: str) -> list[str]:
+    return [downgrade_effect.restart_step(services, place[1], named), f"after the restart, {_verify(named)}"]
+
+
+def _not_verified(done: Sequence[Downgraded]) -> str:
+    return f"the downgrade of {_sources(done)} is not verified as a fix yet"
+
+
+def _verify(named: str) -> str:
+    return f"run 'nanny-ops patch {named} --dry-run' to verify the fix"
 
 
 def _since(status: Upkeep | None, since: datetime) -> list[Downgraded]:

@@ -68,6 +68,9 @@ class FailureHistory:
     in_a_row: int = 0
     #: Whether that was only its clone.
     broke_clone: bool = False
+    #: The versions that were confirmed before that failure, by whether they broke the target itself or only a clone.
+    confirmed_on_guest: list[Version] = field(default_factory=list)
+    confirmed_on_clone: list[Version] = field(default_factory=list)
     #: Whether a failure of its search has shown only after its patch had passed, at the reboot.
     failed_at_reboot: bool = False
     #: Whether dpkg has left a suspect half installed on it, and no patch has put that in order since.
@@ -218,12 +221,26 @@ class FailureHistory:
             return True
         return self.search.keeps(version) or version in self.accepted or version in self.undone
 
+    def broke_only_clone(self, version: Version) -> bool:
+        """Return whether the failure of which a version is suspected happened only on a clone."""
+        return version in self.confirmed_on_clone or (self.broke_clone and version not in self.confirmed_on_guest)
+
+    def failing(self, versions: Collection[Version], *, on_clone: bool) -> "FailureHistory":
+        """Return the history after these versions failed. That changes nothing about the evidence against others."""
+        weak = [one for one in self.proven_by_tries if self.broke_only_clone(one)]
+        return replace(
+            self,
+            broke_clone=on_clone,
+            confirmed_on_guest=[one for one in self.proven_by_tries if one not in weak],
+            confirmed_on_clone=[one for one in weak if one not in versions],
+        )
+
     def proof_of(self, version: Version) -> Proof:
         """Return how sure it is that a suspect has broken the target."""
         if version in self.guilty:
             return "rehearsal" if version in self.guilty_on_clone else "clone"
         if version in self.proven_by_tries:
-            return "rehearsal" if self.broke_clone else "guest"
+            return "rehearsal" if self.broke_only_clone(version) else "guest"
         if version in self.refused_here:
             return "installation"
         return "suspected" if version in self.search.blamed else "undecided"
@@ -430,7 +447,9 @@ def record_tries(tx: Tx, place: Place, search: Search) -> None:
         earlier = [one for one in own.guilty if one not in clones.versions]
         # Until a clone has passed, clones may fail without any update.
         guilty = [*earlier, *(one for one in search.found if one in clones.versions and clones.passed)]
-        on_clone = [one for one in guilty if (one in own.guilty_on_clone if one in earlier else own.broke_clone)]
+        on_clone = [
+            one for one in guilty if (one in own.guilty_on_clone if one in earlier else own.broke_only_clone(one))
+        ]
         put(tx, status, replace(own, search=search, guilty=guilty, guilty_on_clone=on_clone))
 
 
@@ -498,7 +517,7 @@ def _after(
         return old  # a clone's failure is the weaker evidence, and must not replace the proof
     is_try = bool(patch.request_as(PatchSpec).follows)  # the search bounds these itself
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + (not is_try))
-    new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
+    new = new.failing({(one.name, one.version) for one in changes}, on_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
         damage = Damage.of(patch.id, verdict, _reports(tx, patch, looks), patch.request_as(PatchSpec).probes)
         damage = old.damage.adding(damage) if old.damage else replace(damage, since=new.broken_at)
@@ -579,9 +598,8 @@ def _after_stop(
     installed = {(one.name, one.version) for one in changes}.difference(failed)
     pending = pending_names(tx, patch)
     return replace(
-        old,
+        old.failing(failed, on_clone=False),
         broken_at=patch.finished_at or patch.created_at,
-        broke_clone=False,
         harm=Harm.of(patch.id, verdict),
         is_half_installed=report.leaves_half_installed,
         proven_before=_with_proof(old),
@@ -602,9 +620,8 @@ def _after_downgrade(tx: Tx, own: FailureHistory, patch: StoredOrder, verdict: T
         if not all(one.is_upgrade for one in update.packages)
     ]
     return replace(
-        own,
+        own.failing(guilty, on_clone=False),
         broken_at=patch.finished_at or patch.created_at,
-        broke_clone=False,
         harm=None if own.damage else Harm.of(patch.id, verdict),
         units=list(dict.fromkeys([*_units([report]), *own.units]))[:MAX_UNITS],
         search=own.search.blaming(guilty, replacements),

@@ -50,7 +50,7 @@ class HeldSuspect:
     @property
     def charge(self) -> str:
         """Return the predicate of a sentence on what it has broken."""
-        limit = " (other guests and hosts leave it for one run only)" if self.is_held_once else ""
+        limit = " (other guests and hosts skip the update for one run only)" if self.is_held_once else ""
         return held_versions.charge((self.package, self.version), self.broken, self.siblings) + limit
 
 

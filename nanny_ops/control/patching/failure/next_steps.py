@@ -1,8 +1,9 @@
-"""What follows a patch that has broken its target, as sentences for the report, messages and the console."""
+"""What follows a patch that has broken its target, as values of its result record."""
 
 from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guests import naming
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
@@ -15,12 +16,13 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import MAX_NAMED
+from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.search import Proof
-from nanny_ops.protocol.text import printed_command
+from nanny_ops.protocol.text import phrases, printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.updater import is_application
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
 
 _FLAGS = {
@@ -29,6 +31,8 @@ _FLAGS = {
     "update_images": "--images",
     "run_updaters": "--updaters",
 }
+#: Which updates depend on a held version shows only when the package manager is asked to install them.
+_OTHERS = "the other updates, except those that depend on a held version"
 
 
 @dataclass(frozen=True)
@@ -42,7 +46,7 @@ class Remainder:
 
 def corrected(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> TargetVerdict:
     """Return a verdict without the node's suspect if tries have found the guilty version, or it is one of several."""
-    is_outdated = verdict.breakage and (_guilty(tx, patch) or _proven(tx, patch) or _guess(tx, patch))
+    is_outdated = verdict.breakage and (_proven(tx, patch) or _guess(tx, patch))
     return without_suspect(verdict) if is_outdated else verdict
 
 
@@ -52,79 +56,68 @@ def without_suspect(verdict: TargetVerdict) -> TargetVerdict:
 
 
 def advice(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return the suspects if the node has named none, and what happens next.
-
-    A patch that a later one has superseded has no next step.
-    """
-    return [*suspicion(tx, patch, verdict), *outlook(tx, patch, verdict)]
+    """Return :func:`record` as labelled lines, for the released field of a patch."""
+    return record_text.labelled(record(tx, patch, verdict))
 
 
-def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return what is known of the cause, beyond the suspect that the node has named."""
-    found: list[str] = []
+def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
+    """Return what is known of the cause beyond the node's suspect, and what follows unless a later patch has run."""
     spec = patch.request_as(PatchSpec)
-    if verdict.breakage is None and spec.follows:
+    if verdict.breakage is None and spec.follows and verdict.search is None:
         return _of_try(tx, patch, spec)
     if verdict.breakage is None or not failure_history.may_have_suspects(patch) or spec.clone_only:
-        return found
+        return ResultRecord()
+    notes = [f"this patch was a test installation after {spec.follows}; earlier successful tests stay installed"]
+    found = result_record.of(cause=_causes(tx, patch, verdict), note=notes if spec.follows else None)
+    return result_record.merged(found.adding(note=overwritten(tx, patch)), _outlook(tx, patch))
+
+
+def _causes(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
+    if proven := _proven(tx, patch):
+        return held_text.causes(proven)
+    if guess := _guess(tx, patch):
+        return [guess]
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
-    if guilty := _guilty(tx, patch):
-        found.append(held_versions.proof(guilty, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED))
-    elif proven := _proven(tx, patch):
-        found += held_versions.causes(proven)
-    elif guess := _guess(tx, patch):
-        found.append(guess)
-    elif not verdict.breakage.package and ranking.versions:
-        if ranking.count == len(ranking.versions) > MAX_NAMED:
-            found.append(f"Suspect: none stands out among its {counted(ranking.count, 'update')}.")
-        else:
-            why = "it was the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
-            found.append(f"Suspect: {held_versions.describe(ranking.likeliest)} ({why}).")
-    if spec.follows:
-        found.append(f"This patch is a try after {spec.follows}; the tries that have passed stay installed.")
-    return [*found, *overwritten(tx, patch)]
+    if (verdict.breakage and verdict.breakage.package) or not ranking.versions:
+        return []
+    if ranking.count == len(ranking.versions) > MAX_NAMED:
+        return [f"not found yet; none of the {counted(ranking.count, 'update')} stands out"]
+    why = "suspected: the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
+    return [f"{held_text.describe(ranking.likeliest)} ({why})"]
 
 
-def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> list[str]:
+def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> ResultRecord:
     """Return the failure that a try has followed, and its cause; a guest's last patch is often such a try."""
     first = order_store.find(tx, spec.follows)
-    breakage = without_suspect(patch_verdict.of(first)).breakage if first else None
-    lines = [f"This patch is a try after {spec.follows}."]
-    if broken := breakage.lines() if breakage else []:
-        lines += [f"After that patch: {broken[0]}", *broken[1:]]
+    found = result_record.of(note=f"this patch was a test installation after the failed patch {spec.follows}")
+    if first is not None and (earlier := without_suspect(patch_verdict.of(first))).breakage:
+        found = result_record.merged(found, earlier.breakage.record(is_restored=earlier.is_restored))
     if spec.guilty:
         broke_clone = first is not None and first.outcome == Outcome.REHEARSAL_FAILED
-        return [*lines, held_versions.proof(spec.guilty, broke_clone=broke_clone)]
+        return found.adding(cause=held_text.cause(spec.guilty, "rehearsal" if broke_clone else "clone"))
     own = failure_history.of_target(tx, patch)
     tried = [(one.name, one.version) for one in failure_history.tried(tx, first)] if first else []
     blamed = {*own.search.blamed, *own.proven_by_tries}
-    return [*lines, *held_versions.causes({one: own.proof_of(one) for one in tried if one in blamed})]
+    return found.adding(cause=held_text.causes({one: own.proof_of(one) for one in tried if one in blamed}))
 
 
-def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return what happens next after a patch that has broken its target."""
-    found: list[str] = []
-    if (
-        verdict.breakage is None
-        or not failure_history.may_have_suspects(patch)
-        or patch.request_as(PatchSpec).clone_only
-    ):
-        return found
+def _outlook(tx: Tx, patch: StoredOrder) -> ResultRecord:
+    """Return what is held, and what happens next, after a patch that has broken its target."""
     own = failure_history.of_target(tx, patch)
-    if own.order_id == patch.id and _has_only_stopped(patch, own):
-        found += _after_stop(own, is_scheduled=goes_on(tx, patch))
-    elif own.order_id == patch.id:
-        if own.search.clones and own.search.clones.ended:
-            found.append(f"The search on clones has ended early. {own.search.clones.ended}")
-        ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
-        others = len(set(ranking.versions) - set(own.search.held))
-        terms = reading.terms_of(tx, patch)
-        if terms is None or not terms.continues:
-            found += _by_hand(tx, patch, own, others)
-        else:
-            has_try = terms.tries_on_guest and (others > 0 or own.search.has_next_try)
-            found.append(_of_schedule(own, others, "try" if has_try else "run"))
-    return found
+    if own.order_id != patch.id:
+        return ResultRecord()
+    found = result_record.of(held=held_versions.held(own, own.search.held))
+    if _has_only_stopped(patch, own):
+        return result_record.merged(found, _after_stop(own, in_command(tx, patch), is_scheduled=goes_on(tx, patch)))
+    if own.search.clones and own.search.clones.ended:
+        found = found.adding(note=f"the search on clones ended early: {phrases.value(own.search.clones.ended)}")
+    ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
+    others = len(set(ranking.versions) - set(own.search.held))
+    terms = reading.terms_of(tx, patch)
+    if terms is None or not terms.continues:
+        return result_record.merged(found, _by_hand(tx, patch, own, others))
+    has_try = terms.tries_on_guest and (others > 0 or own.search.has_next_try)
+    return found.adding(planned=_of_schedule(own, others, "test installation" if has_try else "run"))
 
 
 def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
@@ -147,38 +140,37 @@ def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     return terms is not None and terms.continues
 
 
+def in_command(tx: Tx, patch: StoredOrder) -> str:
+    """Return the word for the guest or the host of a patch in a command."""
+    if patch.vmid:
+        return status_update.guest_in_command(tx, patch)
+    return naming.of_target(tx, patch.team_id, status_update.place(tx, patch), failure_history.name_of(tx, patch))
+
+
 def _guess(tx: Tx, patch: StoredOrder) -> str:
-    """Return the sentence on the suspects of a patch that has left its target broken, if none of them stands out."""
+    """Return the Cause value of a patch that has left its target broken, if no suspect stands out."""
     own = failure_history.of_target(tx, patch)
     return held_versions.guess(own) if own.damage and own.damage.order_id == patch.id else ""
 
 
-def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
-    """Return the versions of a failed patch that clones have proven guilty, as long as these are held back."""
-    own = failure_history.of_target(tx, patch)
-    tried = {(change.name, change.version) for change in failure_history.tried(tx, patch)} if own.guilty else set()
-    return [version for version in own.guilty if version in tried]
-
-
 def _proven(tx: Tx, patch: StoredOrder) -> dict[Version, Proof]:
-    """Return the versions of a failed patch that tries have proven guilty; a single update has had no tries."""
+    """Return the versions of a failed patch that are confirmed as faulty, on clones or on the target itself."""
     own = failure_history.of_target(tx, patch)
-    tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if own.proven_by_tries else []
-    proven = {version: own.proof_of(version) for version in tried if version in own.proven_by_tries}
-    return {} if len(tried) == 1 else proven
+    proven = own.guilty or own.proven_by_tries
+    tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if proven else []
+    return {one: own.proof_of(one) for one in tried if one in own.guilty or one in own.proven_by_tries}
 
 
 def overwritten(tx: Tx, patch: StoredOrder) -> list[str]:
-    """Return a sentence on the owner's changes that a patch has replaced, which may be what broke the target."""
+    """Return notes on the owner's changes that a patch has replaced, which may be what broke the target."""
     cautions = restored(patch_store.report_of(tx, patch.id) or {}).cautions_of(OVERWRITTEN)
     if not cautions:
         return []
     files = first_of([f"{caution.subject} (of {caution.package})" for caution in cautions], MAX_NAMED)
-    sentence = (
-        f"The update overwrites local changes to {files}. If that is the cause, holding a version back does not fix "
-        "it, since each later one does the same: move the change to /etc, or use dpkg-divert."
-    )
-    return [sentence]
+    return [
+        f"the update overwrites local changes to {files}",
+        "a hold does not fix overwritten changes: move the changes to /etc, or use dpkg-divert",
+    ]
 
 
 def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:
@@ -186,34 +178,37 @@ def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:
     return patch.outcome == Outcome.SCRIPT_FAILED and not own.damage
 
 
-def _after_stop(own: FailureHistory, *, is_scheduled: bool) -> list[str]:
-    steps = []
-    if is_scheduled and own.search.held:
-        held = held_versions.describe(own.search.held)
-        steps.append(f"Next: the next run holds back {held} until there is a newer version, and installs the rest.")
-    if own.is_half_installed:
-        repair = "remove the cause; a patch with '--repair' then finishes the installation."
-        steps.append(f"It is not rebooted meanwhile. To end that, {repair}" if steps else f"Next: {repair}")
-    return steps
+def _after_stop(own: FailureHistory, named: str, *, is_scheduled: bool) -> ResultRecord:
+    found = result_record.of(planned=f"the next run installs {_OTHERS}" if is_scheduled and own.search.held else None)
+    if not own.is_half_installed:
+        return found
+    return found.adding(
+        planned="no reboot until the installation is finished" if found else None,
+        action=repair_action(named),
+    )
+
+
+def repair_action(named: str) -> str:
+    """Return the action for a target with a half-installed package; ``named`` stands for the target in a command."""
+    return f"fix the cause, then run 'nanny-ops patch {named} --repair' to finish the installation"
 
 
 def _of_schedule(own: FailureHistory, others: int, step: str) -> str:
     if own.is_hopeless:
-        last = counted(own.in_a_row, "patch was", "patches were")
-        return f"Next: each later run leaves it out, since its last {last} rolled back."
+        return suspension(own)
     if own.damage:
-        return "Next: each later run leaves it out until it is repaired."
+        return "later runs skip this system until it is repaired"
     if not own.search.held:
-        return "Next: the next run tries again." if step == "run" else "Next: its updates are tried once more."
-    if not others and own.search.has_next_try:
-        return f"Next: the next {step} holds back {held_versions.describe(own.search.held)}, and the search goes on."
-    if all(is_application(name) for name, _ in own.search.held):
-        held = held_versions.describe(own.search.held)
-        rest = f", and installs the {counted(others, 'package')}" if others else ""
-        until = held_versions.until(name for name, _ in own.search.held)
-        return f"Next: the next {step} holds back {held} {until}{rest}."
-    rest = f", and installs the {counted(others, 'other update')}" if others else " until there is a newer version"
-    return f"Next: the next {step} holds back {held_versions.describe(own.search.held)}{rest}."
+        return f"the next {step} retries the updates"
+    if others:
+        return f"the next {step} installs {_OTHERS}"
+    return f"the next {step} continues the search" if own.search.has_next_try else ""
+
+
+def suspension(own: FailureHistory) -> str:
+    """Return why schedules skip a guest that was rolled back too often."""
+    last = counted(own.in_a_row, "patch was", "patches were")
+    return f"scheduled runs skip this guest, because its last {last} rolled back"
 
 
 def _remainder(patch: StoredOrder, own: FailureHistory, others: int) -> Remainder | None:
@@ -227,10 +222,10 @@ def _remainder(patch: StoredOrder, own: FailureHistory, others: int) -> Remainde
     return Remainder(others, list(names), [name for name in _FLAGS if getattr(spec, name)])
 
 
-def _by_hand(tx: Tx, patch: StoredOrder, own: FailureHistory, others: int) -> list[str]:
+def _by_hand(tx: Tx, patch: StoredOrder, own: FailureHistory, others: int) -> ResultRecord:
     if (rest := _remainder(patch, own, others)) is None:
-        return ["Next: nothing more is done to it until you act."] if own.damage else []
+        return result_record.of(planned="nanny-ops changes nothing more until you act" if own.damage else None)
     skipped = (word for name in rest.exclude for word in ("--exclude", name))
     flags = [_FLAGS[name] for name in rest.options]
     command = printed_command.join(["nanny-ops", "patch", status_update.guest_in_command(tx, patch), *skipped, *flags])
-    return [f"Next: '{command}' installs the {counted(others, 'other update')}."]
+    return result_record.of(action=f"run '{command}' to install {_OTHERS}")

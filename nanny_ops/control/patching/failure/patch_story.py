@@ -3,7 +3,6 @@
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.guests import naming
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
@@ -14,7 +13,6 @@ from nanny_ops.control.patching.failure import (
     failure_history,
     held_versions,
     next_steps,
-    search_summary,
     story,
     tries_story,
     way_back,
@@ -22,13 +20,14 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
+from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import health, incomplete
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport, restored
-from nanny_ops.protocol.search import STOPS
-from nanny_ops.protocol.verdict import CODES, DOWN, TargetVerdict
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.verdict import DOWN, TargetVerdict
 
 #: The reasons whose remedy is to hold the suspect back, and to order again.
 _SURVIVED = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
@@ -37,33 +36,22 @@ _SURVIVED = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
 def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = False) -> Story:
     """Return the story of a patch by its own verdict or its rollout's; with ``is_shown`` the reader sees its page."""
     verdict = next_steps.corrected(tx, patch, verdict)
-    told = story.of_verdict(patch.id, verdict)
-    told = replace(
-        told,
-        cause=" ".join(filter(None, [told.cause, *next_steps.suspicion(tx, patch, verdict)])),
-        notes=[*told.notes, *verdict.further()],
-        outlook=" ".join(next_steps.outlook(tx, patch, verdict)),
-    )
+    own, named = failure_history.of_target(tx, patch), next_steps.in_command(tx, patch)
+    told = _with_history(story.of_verdict(patch.id, verdict), next_steps.record(tx, patch, verdict), own)
     if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
-        told = replace(told, summary=CODES["loss_stays"].sentence, cause="", outlook="")
-    own = failure_history.of_target(tx, patch)
-    step, rest = _known_step(tx, patch, verdict, own)
+        told = story.as_lasting_loss(told, verdict)
+    known, rest = _known_step(tx, patch, verdict, own)
+    if known.values("status"):  # today's status replaces that at the end of the patch
+        told = told.replacing(status=None)
     if own.order_id == patch.id and own.has_failed and condition.of(own).state == "given_up":
-        today = story.at(tx, patch.team_id, status_update.place(tx, patch)).story or Story()
-        told, step, rest = replace(told, outlook=today.summary), today.next_step, rest.without(*_SURVIVED)
-    way = way_back.of_patch(tx, patch, verdict)
-    remedy = rest.remedy(
-        patch.target,
-        patch.id,
-        way.snapshot,
-        is_shown=is_shown,
-        is_upgrade=patch_upgrade.is_upgrade(patch),
-        guest=_named(tx, patch),
-    )
-    steps = [step, remedy]
+        told = told.replacing(planned=next_steps.suspension(own))
+        known, rest = _actions_of(story.at(tx, patch.team_id, status_update.place(tx, patch))), rest.without(*_SURVIVED)
+    snapshot = way_back.of_patch(tx, patch, verdict).snapshot
+    is_upgrade = patch_upgrade.is_upgrade(patch)
+    remedies = rest.actions(patch.target, patch.id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=named)
     if verdict.is_restored or (verdict.search and verdict.search.rollbacks):
-        steps.append(tries_story.intake_advice([_report_of(tx, patch)]))
-    return replace(_with_tries(told, verdict), next_step=" ".join(filter(None, steps)))
+        remedies.append(tries_story.intake_advice(named, [_report_of(tx, patch)]))
+    return told.with_record(result_record.merged(known, told.as_record()).adding(action=remedies))
 
 
 def of_any(tx: Tx, order: StoredOrder | None, verdict: TargetVerdict, target: str) -> Story:
@@ -71,83 +59,84 @@ def of_any(tx: Tx, order: StoredOrder | None, verdict: TargetVerdict, target: st
     if order is not None and order.kind == "patch":
         return of(tx, order, verdict)
     order_id = order.id if order else ""
-    told = story.of_verdict(order_id, verdict)
-    remedy = verdict.remedy(target, order_id, guest=status_update.guest_in_command(tx, order))
-    return replace(told, notes=[*told.notes, *verdict.further()], next_step=remedy)
+    actions = verdict.actions(target, order_id, guest=status_update.guest_in_command(tx, order))
+    return story.of_verdict(order_id, verdict).adding(action=actions)
 
 
 def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return what replaces the remedy of a rolled-back patch once a later patch has followed it."""
+    """Return the notes that replace the remedy of a rolled-back patch once a later patch has followed it."""
     if verdict.reason(Outcome.ROLLED_BACK) is None or verdict.level in DOWN or patch_upgrade.is_upgrade(patch):
         return []
     own = failure_history.of_target(tx, patch)
     if own.order_id == patch.id or own.placed_at <= patch.created_at:
         return []
-    lines = ["A later patch has followed, so this order need not be repeated."]
-    if check := tries_story.intake_advice([_report_of(tx, patch)]):  # no later patch brings discarded data back
+    lines = ["a later patch followed, so this task need not be repeated"]
+    # No later patch brings discarded data back.
+    if check := tries_story.intake_advice(next_steps.in_command(tx, patch), [_report_of(tx, patch)]):
         lines.append(check)
     tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
     if held := sorted(tried.intersection(own.suspects)):
-        lines.append(f"Still held back: {held_versions.describe(held)}.")
+        lines.append(f"still held: {held_text.describe(held)}")
     return lines
 
 
 def downgrade_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return today's offer of a downgrade, if the target still needs repair after this patch."""
+    """Return today's offer of a downgrade as labelled lines, if the target still needs repair after this patch."""
     if verdict.level not in DOWN:
         return []
     today = story.at(tx, patch.team_id, status_update.place(tx, patch))
     if not (today.story and today.story.order_id == patch.id and today.condition.may_be_broken):
         return []
-    return [text for text in (today.offer.state, today.offer.text) if text]
+    return record_text.labelled(today.offer.record())
 
 
 def after_rollback(tx: Tx, patch: StoredOrder) -> str:
     """Return the start of a sentence on a guest whose verdict says that its rollback has succeeded."""
-    return health.AS_BEFORE if health.was_checked(_report_of(tx, patch)) else "It is back at its snapshot"
+    return health.AS_BEFORE if health.was_checked(_report_of(tx, patch)) else "The guest is back at its snapshot"
 
 
-def _with_tries(told: Story, verdict: TargetVerdict) -> Story:
-    """Return a story with the data that all tries have discarded, and the reason for their end."""
-    record = verdict.search
-    if record is None or verdict.has_lasting_loss:  # that reason has both
-        return told
-    end = [] if verdict.level in DOWN else [STOPS.get(record.stop, ""), record.detail]
-    lost_data = search_summary.lost_data(record) or told.lost_data
-    return replace(told, lost_data=lost_data, notes=[*filter(None, end), *told.notes])
+def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Story:
+    """Add what the history says; its Cause and Held are newer than those that a search has stored."""
+    record = told.as_record()
+    if today.values("cause"):
+        record = record.replacing(cause=None)
+    if today.values("held"):
+        told, record = replace(told, held=held_versions.with_proofs(own, own.search.held)), record.replacing(held=None)
+    return told.with_record(result_record.merged(record, today))
 
 
-def _known_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, own: FailureHistory) -> tuple[str, TargetVerdict]:
+def _actions_of(today: story.TargetStory) -> ResultRecord:
+    return result_record.of(action=today.story.as_record().values("action") if today.story else None)
+
+
+def _known_step(
+    tx: Tx, patch: StoredOrder, verdict: TargetVerdict, own: FailureHistory
+) -> tuple[ResultRecord, TargetVerdict]:
     """Return the step that follows from the target's history, and a verdict with the remaining reasons."""
     if patch_upgrade.is_upgrade(patch) or verdict.reason("running"):
-        return "", verdict
+        return ResultRecord(), verdict
     if patch_downgrade.is_downgrade(patch) and verdict.is_restored:
-        return "It has the newer versions again. Downgrade another update, or repair it by hand.", verdict.without(
-            *_SURVIVED
+        step = result_record.of(
+            note="the newer versions are installed again",
+            action="downgrade another update, or repair the guest by hand",
         )
+        return step, verdict.without(*_SURVIVED)
     if verdict.level in DOWN:
         rest = verdict.without(*_SURVIVED, "loss_stays", *(reason.code for reason in verdict.repair_only().reasons))
         if _is_mended(patch, own):
-            return story.MENDED, rest
+            return result_record.of(status=story.MENDED), rest
         today = story.at(tx, patch.team_id, status_update.place(tx, patch))
         harmful = (patch.id, patch.request_as(PatchSpec).verifies)
         if today.story and today.condition.may_be_broken and today.story.order_id in harmful:
-            return today.story.next_step, rest
+            return _actions_of(today).adding(note=today.offer.notes), rest
     elif verdict.reason(*_SURVIVED) and verdict.breakage:
-        rest = verdict.without(*_SURVIVED)
-        if own.placed_at > patch.created_at or next_steps.goes_on(tx, patch):
-            return "", rest
-        if own.order_id == patch.id and own.search.held:
-            return "The suspect is held back already; see 'nanny-ops hold list'.", rest
+        is_held = own.order_id == patch.id and bool(own.search.held)
+        if is_held or own.placed_at > patch.created_at or next_steps.goes_on(tx, patch):
+            return ResultRecord(), verdict.without(*_SURVIVED)
     elif verdict.reason(Outcome.PARTIAL) and incomplete.lacks_only_repair(_report_of(tx, patch)):
-        return story.repair_step(f"nanny-ops patch {_named(tx, patch)}"), verdict.without(Outcome.PARTIAL)
-    return "", verdict
-
-
-def _named(tx: Tx, patch: StoredOrder) -> str:
-    if patch.vmid:
-        return status_update.guest_in_command(tx, patch)
-    return naming.of_target(tx, patch.team_id, status_update.place(tx, patch), failure_history.name_of(tx, patch))
+        step = result_record.of(action=next_steps.repair_action(next_steps.in_command(tx, patch)))
+        return step, verdict.without(Outcome.PARTIAL)
+    return ResultRecord(), verdict
 
 
 def _report_of(tx: Tx, patch: StoredOrder) -> PatchReport:

@@ -19,7 +19,7 @@ from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_report import PIN_REMOVES, PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
 
-ONLY_OURS = "The hold binds only nanny-ops, not the system's own updates."
+ONLY_OURS = "The hold applies only to nanny-ops: a manual or unattended upgrade can still install this version."
 #: The pins of a search end when no patch has continued it for so long. A weekly schedule stays within that time.
 SEARCH_IDLE = timedelta(days=8)
 
@@ -119,7 +119,7 @@ def are_pinned(status: Upkeep | None, versions: Iterable[Version]) -> bool:
 
 
 def caveat(tx: Tx, place: Place, versions: Iterable[Version]) -> str:
-    """Return the sentence to follow "held back" unless all these packages are pinned on the target."""
+    """Return the sentence on the limits of a hold, unless all these packages are pinned on the target."""
     packages = [version for version in versions if is_for_package_manager(version[0])]
     return "" if are_pinned(patch_status_store.find(tx, *place), packages) else ONLY_OURS
 

@@ -15,27 +15,31 @@ from nanny_ops.control.patching.failure import (
     downgrade_story,
     failure_history,
     held_versions,
+    next_steps,
     recent_updates,
     regression_story,
-    search_summary,
     way_back,
 )
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.harm import Harm
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.failure.way_back import HarmfulPatch, WayBack
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.protocol.condition import Condition, Story
+from nanny_ops.protocol import data_loss, held_text, result_record, search_result
+from nanny_ops.protocol.condition import WORDS, Condition, Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.search import HeldVersion
+from nanny_ops.protocol.result_record import FieldName
+from nanny_ops.protocol.text import local_times
 from nanny_ops.protocol.text.clock import EPOCH
-from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import CODES, WAY_BACK, Breakage, TargetVerdict
 
-RESTORED = "The rollback restored it."
-MENDED = "It needs no repair any more."
+RESTORED = "the rollback fixed the failure"
+MENDED = "no longer needs repair"
+#: The fields of a stored verdict that stay true; pending updates, for example, may have been installed since.
+_LASTING: tuple[FieldName, ...] = ("status", "failure", "log", "cause", "downgraded", "safeguards", "data_loss")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,8 +72,8 @@ class TargetStory:
 
     @property
     def words(self) -> str:
-        """Return its state for people."""
-        return self.condition.words
+        """Return its state for people; for a guest that works again after a rollback, they name the rollback."""
+        return self.story.heading(self.condition) if self.story else self.condition.words
 
 
 #: A target of which no failure is known.
@@ -107,11 +111,6 @@ def _by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
     return found
 
 
-def repair_step(patch_command: str) -> str:
-    """Return the next step for a target with a half-installed package."""
-    return f"Remove the cause; '{patch_command} --repair' then finishes the installation."
-
-
 def unread(tx: Tx, teams: Collection[str]) -> dict[str, str]:
     """Return why a regression cannot be ruled out, by the name of each target whose last check was incomplete."""
     return {one.name: one.unread for one in by_id(tx, teams).values() if one.unread}
@@ -124,18 +123,28 @@ def weak_symptoms(tx: Tx, teams: Collection[str]) -> list[str]:
 
 
 def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
-    """Return the fields that a verdict alone can fill."""
+    """Return the story that a verdict alone can tell, without actions."""
     breakage = verdict.breakage or Breakage()
-    return Story(
+    story = Story(
         order_id=order_id,
-        summary=verdict.summary(),
         symptom=breakage.symptom,
         is_restored=verdict.is_restored,
         log_line=breakage.line,
         log_source=breakage.subject,
-        cause=breakage.suspect,
-        lost_data=verdict.lost_data(),
-        notes=[reason.describe() for reason in verdict.reasons[1:] if reason.code in WAY_BACK],
+    )
+    return story.with_record(verdict.record())
+
+
+def as_lasting_loss(story: Story, verdict: TargetVerdict) -> Story:
+    """Return the story of a rollback that worked, and did not fix the failure."""
+    code, discarded = CODES["loss_stays"], verdict.discarded()
+    return story.replacing(
+        code.words,
+        status=code.fact,
+        failure=Breakage(what=story.symptom).record().values("failure") or story.as_record().values("failure"),
+        cause=None,
+        planned=None,
+        data_loss=[one for one in discarded if one != data_loss.UNCERTAIN] or data_loss.UNTIMED,
     )
 
 
@@ -146,8 +155,8 @@ def of_regression(tx: Tx, team_id: str, place: Place, own: FailureHistory, first
 
 
 def search_by_hand(named: str) -> str:
-    """Return the next step after a search that has found no cause; ``named`` stands for the target in a command."""
-    return f"Find the cause, hold that package, and run 'nanny-ops patch {named}'."
+    """Return the action after a search that has found no cause; ``named`` stands for the target in a command."""
+    return f"find the faulty update, hold its package, and run 'nanny-ops patch {named}'"
 
 
 def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory]) -> dict[Place, TargetStory]:
@@ -167,38 +176,44 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             found[place] = SOUND
             continue
         named = naming.of_target(tx, team_id, place, own.name)
-        held = _with_proofs(own, suspects.own_held(place)) if suspects else []
+        held = suspects.own_held(place) if suspects else []
         found[place] = _of_history(tx, place, own, named, held, ways.get(place))
     return found
 
 
 def _of_history(
-    tx: Tx, place: Place, own: FailureHistory, named: str, held: list[HeldVersion], way: WayBack | None
+    tx: Tx, place: Place, own: FailureHistory, named: str, held: list[Version], way: WayBack | None
 ) -> TargetStory:
     told = TargetStory(name=own.name, condition=condition.of(own), unread=" ".join(own.unread))
     first, offer, failed_at = own.first_symptom, downgrade_offer.Offer(), own.broken_at
     story: Story | None
     if own.damage is not None and way is not None and not own.damage.has_outlasted_rollback:
-        story = _of_damage(own, own.damage, held, way, place[1], named)
+        story = _of_damage(own, own.damage, way, place[1], named)
         if not (way.is_taken or own.damage.is_only_doubt):
             offer = downgrade_story.for_damage(tx, place, named, own)
             story = _with_offer(story, offer)
     elif (loss := own.damage or own.loss) is not None:
-        story, failed_at = _of_loss(own, loss, held, named), own.broken_at if own.damage else own.lost_at
+        story, failed_at = _of_loss(own, loss, named), own.broken_at if own.damage else own.lost_at
     else:
         story = _of_working(own, held, named)
         if first is not None and not own.is_hopeless:
             offer = downgrade_story.for_regression(tx, place, named, first)
             # A minor failure does not replace the story of a failed patch.
             if first.needs_attention or not (story and (own.harm or own.is_half_installed)):
-                story = replace(regression_story.of(own, first, named), held=held)
-                story = replace(story, notes=[*story.notes, *regression_story.notes(own, but=first)])
-                return _with_failures(replace(told, story=_with_offer(story, offer), offer=offer), own)
-            story = replace(story, next_step=story.next_step or offer.text)
+                story = regression_story.of(own, first, named).adding(note=regression_story.notes(own, but=first))
+                story = _with_held(_with_offer(story, offer), own, held)
+                return _with_failures(replace(told, story=story, offer=offer), own)
+            if not story.next_step:
+                story = story.adding(note=offer.notes, action=offer.actions)
     if notes := regression_story.notes(own):
-        story = replace(story, notes=[*story.notes, *notes]) if story else Story(notes=notes)
+        story = (story or Story()).adding(note=notes)
     minor = [] if told.needs_attention else regression_story.lines(own.failures)
+    story = story and _with_held(story, own, held)
     return replace(told, story=story, offer=offer, failed_at=failed_at, minor_failures=minor)
+
+
+def _with_held(story: Story, own: FailureHistory, held: list[Version]) -> Story:
+    return replace(story, held=held_versions.with_proofs(own, held)).replacing(held=held_versions.held(own, held))
 
 
 def _with_failures(told: TargetStory, own: FailureHistory) -> TargetStory:
@@ -212,108 +227,111 @@ def _with_failures(told: TargetStory, own: FailureHistory) -> TargetStory:
     )
 
 
-def _with_offer(story: Story, found: downgrade_offer.Offer) -> Story:
-    """Put the downgrade before the other steps, since it discards no data."""
-    if not found.text:
-        return story
-    if found.state:
-        notes = [line for line in (story.summary, *story.notes, story.next_step) if line]
-        brief = replace(story, summary=found.state, notes=notes, is_brief=True)
-        return replace(brief, next_step=found.text, way_back=found.command)
-    between = " Otherwise: " if found.command and story.way_back else " "
-    return replace(
-        story, next_step=f"{found.text}{between}{story.next_step}".strip(), way_back=found.command or story.way_back
-    )
+def _with_offer(story: Story, offer: downgrade_offer.Offer) -> Story:
+    """Put the downgrade before the other actions, since it discards no data."""
+    record = story.as_record()
+    if offer.status:
+        others = [*record.values("status"), *record.values("action")]
+        brief = story.replacing(status=offer.status, action=offer.actions).adding(note=[*offer.notes, *others])
+        return replace(brief, way_back=offer.command, is_brief=True)
+    story = story.replacing(action=[*offer.actions, *record.values("action")]).adding(note=offer.notes)
+    return replace(story, way_back=offer.command or story.way_back)
 
 
-def _of_damage(
-    own: FailureHistory, damage: Damage, held: list[HeldVersion], way: WayBack, target: str, named: str
-) -> Story:
+def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, named: str) -> Story:
     verdict = damage.known_verdict
     if not (way.snapshot or way.has_backup):
         verdict = verdict.without(*WAY_BACK)
     story = _of_stored(damage, verdict)
     patch = f"nanny-ops patch {named}"
     if way.is_taken and not verdict.reason(Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED):
-        step = f"It was rolled back since. Run '{patch}', which checks that it works again."
+        story = story.replacing(
+            "rolled back, but not checked since",
+            status="rolled back after the patch; no health check has run since",
+            data_loss=data_loss.UNTIMED,
+            action=f"run '{patch}', which checks that the guest works again",
+        )
     else:
-        remedy = verdict.repair_only().remedy(target, damage.order_id, way.snapshot, guest=named)
-        step = f"{remedy} Then run '{patch}'. {_accept(named)}"
+        remedies = verdict.repair_only().actions(target, damage.order_id, way.snapshot, guest=named)
+        story = story.adding(action=[*remedies, f"then run '{patch}'", _accept(named)])
+    causes = held_versions.guess(own) or story.as_record().values("cause") or _causes(own)
     return replace(
-        story,
-        cause=held_versions.guess(own) or story.cause or _cause(own),
-        held=held,
-        notes=[*story.notes, _unrepaired(own.damaged_at)],
-        next_step=step,
+        story.replacing(cause=causes).adding(note=_unrepaired(own.damaged_at)),
         way_back=f"nanny-ops snapshot rollback {way.snapshot}" if way.snapshot and verdict.may_go_back else "",
     )
 
 
-def _of_loss(own: FailureHistory, loss: Damage, held: list[HeldVersion], named: str) -> Story:
-    return replace(
-        _of_stored(loss, loss.known_verdict),
-        summary=CODES["loss_stays"].sentence,
-        cause="",
-        held=held,
-        notes=[_unrepaired(loss.since or own.lost_at)],
-        outlook="" if own.damage or own.is_hopeless else "It goes on getting its updates.",
-        next_step=f"{CODES['loss_stays'].remedy} {_accept(named)}",
+def _of_loss(own: FailureHistory, loss: Damage, named: str) -> Story:
+    return as_lasting_loss(_of_stored(loss, loss.known_verdict), loss.known_verdict).adding(
+        note=_unrepaired(loss.since or own.lost_at),
+        planned=None if own.damage or own.is_hopeless else "later runs continue to install updates",
+        action=[*CODES["loss_stays"].actions, _accept(named)],
     )
 
 
 def _of_stored(damage: Damage, verdict: TargetVerdict) -> Story:
     if damage.verdict is None:
-        return Story(order_id=damage.order_id, symptom=damage.text)
-    return of_verdict(damage.order_id, verdict)
+        return Story(order_id=damage.order_id, symptom=damage.text).replacing(verdict.record().headline)
+    return _of_earlier(damage.order_id, verdict)
+
+
+def _of_earlier(order_id: str, verdict: TargetVerdict) -> Story:
+    """Return what is still true of the verdict on an earlier patch."""
+    story = of_verdict(order_id, verdict.without("queued", "running"))
+    return story.with_record(story.as_record().only(*_LASTING))
 
 
 def _unrepaired(since: datetime) -> str:
-    return f"No check has shown a repair since its patch of {since:%Y-%m-%d}."
+    return f"no health check has passed since the patch of {local_times.moment(since)}"
 
 
 def _accept(named: str) -> str:
-    return f"If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
+    return f"to accept the current state instead, run 'nanny-ops patch {named} --accept-loss'"
 
 
-def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Story | None:
+def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story | None:
     """Return the story of a target that works, for as long as its failure keeps an update from it."""
     harm = own.harm
-    is_last = harm is not None and harm.order_id == own.order_id
-    if not (held or is_last or own.is_hopeless or own.is_half_installed):
+    if not (held or (harm and harm.order_id == own.order_id) or own.is_hopeless or own.is_half_installed):
         return None
-    ended = downgrade_offer.ended(own)
-    story = Story(summary=ended, cause=_cause(own), held=held, is_brief=bool(ended))
-    if harm is not None:
-        told = of_verdict(harm.order_id, harm.verdict)
-        story = replace(
-            told,
-            summary="A patch had failed, and the rollback restored the guest." if told.is_restored else told.summary,
-            # The node's suspect has its reason, but tries may have found another.
-            cause=told.cause if told.cause and is_last and not own.guilty else story.cause,
-            held=held,
-            lost_data=search_summary.lost_data(harm),
-        )
-    patch = f"nanny-ops patch {named}"
+    story = _of_undone(own) if harm is None else _of_harm(own, harm)
     if own.is_hopeless:
-        last = counted(own.in_a_row, "patch was", "patches were")
-        step = f"It gets no updates until you find the cause and run '{patch}'; that has to install something."
-        return replace(story, summary=f"Its last {last} rolled back, whatever was held back.", next_step=step)
+        action = (
+            f"find the cause, then run 'nanny-ops patch {named}'; scheduled runs resume once an update is installed"
+        )
+        return story.replacing(WORDS["given_up"], status=next_steps.suspension(own), action=action)
     if own.is_half_installed:
-        return replace(story, next_step=repair_step(patch))
+        return story.adding(action=next_steps.repair_action(named))
     if own.search.pool and own.search.has_given_up:
-        return replace(story, next_step=search_by_hand(named))
-    if not held:
-        return replace(story, outlook="Its next patch tries again.")
-    return replace(story, outlook=held_versions.outlook(own))
+        return story.adding(action=search_by_hand(named))
+    return story.adding(planned=held_versions.OTHERS_CONTINUE if held else "the next patch retries the updates")
 
 
-def _with_proofs(own: FailureHistory, versions: list[Version]) -> list[HeldVersion]:
-    return [HeldVersion(name=version[0], version=version[1], proof=own.proof_of(version)) for version in versions]
+def _of_undone(own: FailureHistory) -> Story:
+    """Return the story of a target whose held versions come from no failed patch, or from one that is not stored."""
+    ended, was_rolled_back = downgrade_offer.ended(own), not set(own.undone) <= set(own.downgraded)
+    record = result_record.of(
+        "rolled back by an admin" if was_rolled_back else "downgraded" if own.undone else "updates held",
+        status=ended,
+        cause=_causes(own),
+        data_loss=data_loss.UNTIMED if was_rolled_back else None,
+    )
+    return Story(is_brief=bool(ended)).with_record(record)
 
 
-def _cause(own: FailureHistory) -> str:
+def _of_harm(own: FailureHistory, harm: Harm) -> Story:
+    story = _of_earlier(harm.order_id, harm.verdict)
+    if story.is_restored:
+        story = story.replacing(status=RESTORED)
+    # The node's suspect has its reason, but a confirmed cause is better.
+    if not story.cause or harm.order_id != own.order_id or own.guilty or own.proven_by_tries:
+        story = story.replacing(cause=_causes(own))
+    if harm.rollbacks:
+        return story.replacing(search_result.ROLLED_BACK, data_loss=harm.discarded())
+    return story
+
+
+def _causes(own: FailureHistory) -> list[str]:
     versions = (*own.search.blamed, *own.proven_by_tries, *own.search.pool)
-    causes = list(held_versions.causes({one: own.proof_of(one) for one in versions}))
-    if own.undone:
-        causes.append(held_versions.undone_by_admin(own.undone, own.downgraded))
-    return " ".join(causes)
+    causes = held_text.causes({one: own.proof_of(one) for one in versions})
+    return [*causes, *held_versions.undone(own.undone, own.downgraded)]

@@ -60,7 +60,7 @@ class Damage:
         abilities = _merged([report.lost_abilities for report in reports])
         return cls(
             order_id=order_id,
-            text=" ".join(verdict.headlines()),
+            text=verdict.as_text(),
             probes=(probes if lost else units)[:MAX_PROBES],
             is_visible=not lost or (bool(probes) and _UNSEEN.isdisjoint(change.how for change in lost)),
             excused=sorted(excused),

@@ -1,21 +1,24 @@
 """The story of a guest whose tries have ended without a failed last check."""
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import condition, held_versions, next_steps, pinning, search_summary, story
+from nanny_ops.control.patching.failure import condition, held_versions, next_steps, pinning, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol import held_text, result_record, search_result
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import PatchReport
-from nanny_ops.protocol.search import STOPS, SearchRecord, Try
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.search import SearchRecord, Try
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.verdict import CODES
 
-_LOSS_ENDED = "It has passed a check since, or its loss was accepted. The cause is unknown, so the loss may return."
+_LOSS_ENDED = "a health check passed since, or the failure was accepted; the cause is unknown, so the failure may recur"
 _INTAKE = {"database": "writes to a database", "web": "web requests that write"}
 
 
@@ -51,71 +54,75 @@ class Tries:
 
 
 def of(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
-    """Return the story; ``lacks_fixes`` if the guest goes without a security fix for the failure."""
-    record = tries.record
-    stop = f"{STOPS.get(record.stop, '')} {record.detail}".strip()
-    return Story(
+    """Return the story; ``lacks_fixes`` if the guest goes without a security update because of the failure."""
+    search = tries.record
+    told = Story(
         order_id=tries.patch.id,
-        summary=_summary(tries),
-        symptom="\n".join(record.symptom),
+        symptom="\n".join(search.symptom),
         is_restored=tries.failure.is_rolled_back and not tries.has_loss,
-        cause=f"{_cause(tries)} {_caveat(tx, tries)}".strip(),
-        lost_data=search_summary.lost_data(record),
-        notes=[*next_steps.overwritten(tx, tries.patch), *filter(None, [stop])],
-        next_step=" ".join(_steps(tx, tries, lacks_fixes=lacks_fixes)),
+        log_line=search.log_line,
+        log_source=search.log_source,
     )
+    held = [one for one in search.held if (one.name, one.version) in tries.held]
+    caveat = phrases.value(pinning.caveat(tx, status_update.place(tx, tries.patch), tries.held))
+    found = search_result.of(search).replacing(
+        CODES["loss_stays"].words if tries.has_loss else None,
+        status=_status(tries),
+        held=held_text.held_by_proof({(one.name, one.version): one.proof for one in held}),
+    )
+    notes = [
+        "the faulty update caused a second failure, which a rollback fixed" if tries.has_loss and search.held else "",
+        "the hold was released or has expired since" if search.held and not held else "",
+        caveat,
+        *next_steps.overwritten(tx, tries.patch),
+    ]
+    steps = _steps(tx, tries, lacks_fixes=lacks_fixes, is_pinned=not caveat)
+    record = result_record.merged(told.as_record(), found.adding(note=notes), steps)
+    return replace(told, held=held).with_record(record)
 
 
-def intake_advice(reports: Iterable[PatchReport]) -> str:
-    """Return what to check after a rollback of a guest that takes data from outside; empty for any other."""
+def intake_advice(named: str, reports: Iterable[PatchReport]) -> str:
+    """Return the action after a rollback of a guest that receives data from outside; empty for any other guest."""
     kinds = dict.fromkeys(_INTAKE.get(one.kind, one.kind) for report in reports for one in report.intake or ())
-    return f"It takes {' and '.join(kinds)}: check whether any arrived in the discarded time." if kinds else ""
+    guest = f"guest {named}" if named.isdigit() else named
+    return f"check whether {guest} received data in the discarded period ({', '.join(kinds)})" if kinds else ""
 
 
-def _summary(tries: Tries) -> str:
+def _status(tries: Tries) -> str:
     if tries.has_loss:
-        return CODES["loss_stays"].sentence
+        return CODES["loss_stays"].fact
     today = condition.of(tries.history)
     if today.has_fault:
-        return f"Its condition is now: {today.words}."
-    return f"{health.AS_BEFORE}." if tries.was_checked and tries.history.first_symptom is None else ""
+        return today.words
+    return "healthy" if tries.was_checked and tries.history.first_symptom is None else ""
 
 
-def _cause(tries: Tries) -> str:
-    record = tries.record
-    if not record.held:
-        is_cleared = record.stop == "done" and bool(record.kept) and not tries.has_loss
-        return "The failure has not come back, so nothing is held back." if is_cleared else ""
-    causes = " ".join(held_versions.causes({(one.name, one.version): one.proof for one in record.held}))
-    if tries.has_loss:
-        causes = f"It also had another failure, which a rollback has ended. {causes}"
-    if not tries.held:
-        return f"{causes} The hold has ended since."
-    until = held_versions.until(one.name for one in record.held)
-    if any(one.proof == "undecided" for one in record.held):
-        until = "meanwhile"
-    return f"{causes} {'They are' if record.held[1:] else 'It is'} held back {until}."
-
-
-def _caveat(tx: Tx, tries: Tries) -> str:
-    return pinning.caveat(tx, status_update.place(tx, tries.patch), tries.held)
-
-
-def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Iterator[str]:
-    record, history = tries.record, tries.history
+def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> ResultRecord:
+    search, history = tries.record, tries.history
+    named, found = status_update.guest_in_command(tx, tries.patch), ResultRecord()
     if tries.has_loss or condition.of(history).may_be_broken:
         today = story.at(tx, tries.patch.team_id, status_update.place(tx, tries.patch))
-        yield today.story.next_step if today.story and today.condition.may_be_broken else _LOSS_ENDED
-    if record.rollbacks and (check := intake_advice(tries.reports.values())):
-        yield check
-    if record.stop != "done":
+        if today.story and today.condition.may_be_broken:
+            found = found.adding(action=today.story.as_record().values("action"))
+        else:
+            found = found.adding(note=_LOSS_ENDED)
+    if search.rollbacks:
+        found = found.adding(action=intake_advice(named, tries.reports.values()))
+    if search.stop != "done":
         if history.search.has_given_up or history.is_hopeless:
-            guest = status_update.guest_in_command(tx, tries.patch)
-            yield story.search_by_hand(guest)
-        elif not condition.needs_repair_check(history):
-            yield "The next run goes on from here."
-    elif tries.held and lacks_fixes:
+            return found.adding(action=story.search_by_hand(named))
+        return (
+            found
+            if condition.needs_repair_check(history)
+            else found.adding(planned="the next run continues the search")
+        )
+    if tries.held and lacks_fixes:
         command = held_versions.release_command(tries.held)
-        yield f"If the fix cannot wait, adapt the guest to the new version, and run: {command}"
-    elif tries.held and tries.has_failed_at_reboot and _caveat(tx, tries):
-        yield "Leave it out when you upgrade by hand: the harm shows only at a reboot."
+        return found.adding(
+            action=f"if the security update cannot wait, adapt the guest to the new version, and run: {command}"
+        )
+    if tries.held and tries.has_failed_at_reboot and not is_pinned:
+        return found.adding(
+            action="skip the held version when you upgrade by hand: the failure appears only at a reboot"
+        )
+    return found
