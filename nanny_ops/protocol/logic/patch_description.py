@@ -154,7 +154,8 @@ def headline(patch: Patch, verdict: TargetVerdict) -> str:
     if verdict.is_at_least("failed"):
         done = "updated" if patch.task == "update" and patch.outcome == Outcome.OK else _done(patch)
         code = verdict.reasons[0].code if verdict.reasons else "health_unknown"
-        return f"{done}, but {_LATER_FAILURES.get(code, 'the reboot or the health check after it failed')}"
+        is_reboot = patch.report.reboot_required and not patch.rebooted
+        return f"{done}, but {_LATER_FAILURES.get(code, 'the reboot failed' if is_reboot else 'a later step failed')}"
     return _after_search(patch, verdict) or _done(patch) + _reboot(patch, verdict)
 
 
@@ -276,6 +277,8 @@ def _of_report(source: Patch, patch: Patch, verdict: TargetVerdict) -> patch_fac
     is_changed = not source.is_dry_run and source.outcome != Outcome.NOTHING_TO_DO
     facts = patch_facts.of(source.report, changed=is_changed, rebooted=patch.rebooted_since, explained=held)
     facts = patch_facts.agreeing_with(facts, verdict)
+    if not is_changed:  # there was nothing to protect
+        facts = patch_facts.without(facts, "snapshot", "backup", "earlier_backup", "backup_refused")
     stated = {"no_protection": "no_snapshot", "restart_required": "to_restart", "not_verified": "no_health_check"}
     return patch_facts.without(facts, *(kind for code, kind in stated.items() if verdict.reason(code)))
 

@@ -44,7 +44,8 @@ KINDS = {
     "rehearsed": Kind("safeguards", "rehearsed on a clone", "part"),
     "unproven": Kind("safeguards", "the rehearsal could not test {names}"),
     "checked": Kind("safeguards", "health check passed", "part"),
-    "probed": Kind("safeguards", "probes passed", "part"),
+    # The probes passed, but the services were not compared over time.
+    "probed": Kind("safeguards", "health check passed", "part"),
     "no_health_check": Kind("safeguards", "no health check", "part"),
     "observed": Kind("safeguards", "services are monitored for a week"),
     "unwatched": Kind("note", "{names}", "each"),
