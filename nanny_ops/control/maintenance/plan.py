@@ -23,7 +23,7 @@ OUTDATED = (
     "The agent is outdated: whether snapshots, hook scripts or HA rules keep a guest from moving is unknown, a failed "
     "migration is not undone, and a reboot starts stopped guests with onboot. Update it first."
 )
-LEFT_OVER = "An earlier maintenance did not restore this node; the next maintenance first undoes what is left of "
+LEFT_OVER = "An earlier maintenance did not restore this node; the next maintenance first undoes what is left of"
 QUORUM_LOSS = (
     "During the reboot the other node has no quorum: its guests keep running, but none can be started, changed or "
     "backed up. If this node does not come back, that lasts until you run 'pvecm expected 1' there."

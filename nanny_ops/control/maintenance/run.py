@@ -18,6 +18,20 @@ from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH, parse_stamp
 from nanny_ops.protocol.verdict import TargetVerdict
 
+#: What a maintenance does in each step, for its reasons.
+ACTIVITY: dict[NodeStep, str] = {
+    "plan": "reading the cluster",
+    "scan": "checking for updates",
+    "check": "checking the gates",
+    "evacuate": "moving the guests away",
+    "confirm": "checking the drained node",
+    "patch": "installing updates",
+    "reboot": "rebooting",
+    "settle": "waiting for services, HA and Ceph",
+    "restore": "bringing the guests back",
+    "verify": "checking the gates again",
+}
+
 
 class MaintenanceRun:
     """Changes are made in memory and stored by :meth:`save`."""
@@ -79,7 +93,7 @@ class MaintenanceRun:
         if self.dry:
             self.finish_node(node, "failed", reason)
         else:
-            self.set_state("halted", "halted", f"{node.name}, {node.step}: {reason}")
+            self.set_state("halted", "halted", f"{node.name}, while {ACTIVITY[node.step]}: {reason}")
 
     def finish_node(self, node: MaintenanceNode, state: NodeState, reason: str) -> None:
         """End the work on a node and release its cluster."""

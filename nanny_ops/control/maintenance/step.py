@@ -19,7 +19,7 @@ from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.drain import reading_of
-from nanny_ops.control.maintenance.run import MaintenanceRun
+from nanny_ops.control.maintenance.run import ACTIVITY, MaintenanceRun
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -54,18 +54,6 @@ FALLBACK = timedelta(minutes=10)
 #: How long the order that starts guests waits for a node that is late from its reboot.
 LATE_BOOT = timedelta(days=1)
 NO_TIME = "The maintenance of the node was not expected to finish within the time limit."
-ACTIVITY: dict[NodeStep, str] = {
-    "plan": "reading the cluster",
-    "scan": "checking for updates",
-    "check": "checking the gates",
-    "evacuate": "moving the guests away",
-    "confirm": "checking the drained node",
-    "patch": "installing updates",
-    "reboot": "rebooting",
-    "settle": "waiting for services, HA and Ceph",
-    "restore": "bringing the guests back",
-    "verify": "checking the gates again",
-}
 BROKEN = "The node needs repair after an earlier patch; 'nanny-ops status' shows why."
 UNDOING = "undoing the settings of an earlier maintenance"
 REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
@@ -205,7 +193,7 @@ def _handle_removal(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
     """Go on with the next guest; after a failure the other snapshots stay until a new plan has passed the gates."""
     run.progress.child_id, run.progress.waiting_since = "", None
     if child.outcome not in GOOD:
-        run.progress.failed_removals[str(child.vmid)] = child.reason or f"{child.id} ended as {child.outcome}."
+        run.progress.failed_removals[str(child.vmid)] = child.reason or f"The task {child.id} ended as {child.outcome}."
         run.go(node, "check")
 
 
@@ -236,7 +224,7 @@ def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrde
     elif node.step == "scan" and child.outcome == Outcome.QUARANTINED and run.request.policy.repair and not run.dry:
         run.go(node, "check")
     else:
-        run.halt(node, f"{child.id} ended as {child.outcome}. {child.reason}".strip())
+        run.halt(node, f"{child.reason} The task {child.id} ended as {child.outcome}.".strip())
 
 
 def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:

@@ -151,7 +151,7 @@ def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
 
 @pytest.mark.parametrize(
     ("way", "reason"),
-    [((), "web1002 is excluded"), (("-v", "-e", "careful=true"), "web1002 is left out: It is excluded")],
+    [((), "web1002 is excluded"), (("-v", "-e", "careful=true"), "web1002 is skipped: It is excluded")],
 )
 def test_an_excluded_guest_does_not_end_the_patch_playbook(
     ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path, way: tuple[str, ...], reason: str

@@ -271,7 +271,7 @@ def test_runs_outlive_the_control_plane_and_a_lost_one_is_unknown(
     assert kinds == ["play", "task", "host", "stats", "ended"]
     shown = ended(boss, lost)
     assert shown["outcome"] == "unknown"
-    assert "is gone" in shown["reason"]
+    assert "ended without a result" in shown["reason"]
     until(lambda: not alive(mine))
 
 

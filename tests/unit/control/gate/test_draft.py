@@ -100,7 +100,7 @@ def test_a_hold_by_tag_refuses_its_package_on_those_guests_and_names_its_end(sit
         ExceptionRequest(package="openssl", scope="group", tag="prod", reason="Not yet.", expires_at=end),
     )
     site.order("other", only=["openssl"])
-    with pytest.raises(Conflict, match=f"held back until {end}:" if ends else "held back:"):
+    with pytest.raises(Conflict, match=f"is held until {end}:" if ends else "is held:"):
         site.order("app", only=["openssl"])
 
 
@@ -127,7 +127,7 @@ def test_a_guest_is_refused_its_own_suspect_with_and_without_a_cluster(site: Sit
     site.run(60)
     site.order("app", mode="dry-run")
     site.run(30)
-    with pytest.raises(Conflict, match="held back"):
+    with pytest.raises(Conflict, match="is held"):
         site.order("app", only=["openssl"])
 
 
@@ -212,7 +212,7 @@ def test_a_new_hold_and_a_new_exclusion_bind_the_waiting_patch_of_a_rollout(site
     site.call(hold_admin.add, ExceptionRequest(package="openssl", scope="fleet", reason="Not yet."))
     leased, _ = site.database.write_now(lambda tx: KIND.on_lease(tx, order, site.now, amends=True))
     assert leased.request_as(PatchSpec).excluded == ["openssl"]
-    with pytest.raises(Conflict, match="held back"):
+    with pytest.raises(Conflict, match="is held"):
         site.order("app", include_held=["openssl"])
     assert site.database.write_now(lambda tx: gate_kind.KIND.divert(tx, order, site.now)) is None
     site.report("app", tags="no-patch")

@@ -288,7 +288,7 @@ def test_a_prune_by_age_and_count_says_that_either_limit_removes(site: Site) -> 
     aged = update(METADATA.tables["snapshots"]).values(made_at=site.control.clock() - timedelta(days=2))
     site.control.database.write_now(lambda tx: tx.connection.execute(aged))
     said = site.must("snapshot prune --older-than 1d --keep 3").stderr
-    assert "older than 24 hours, and at any age if its guest has 3 newer ones." in said
+    assert "older than 24 hours, or at any age if its guest has 3 newer ones." in said
 
 
 def test_a_dry_run_and_a_refused_command_name_no_loss(site: Site) -> None:

@@ -180,7 +180,7 @@ def test_a_container_that_does_not_start_on_its_target_is_in_the_result(site: Si
     guest.behaviour.fails_on = {"pve2", "pve3"}
     site.patch("pve1", **ALL)
     halted = rest(site, {107})
-    assert "startup for container '107' failed. It runs on pve1." in halted.reason
+    assert "startup for container '107' failed. The guest is running on pve1." in halted.reason
     [placed] = halted.nodes[0].guests
     assert placed.location == "pve1"
     assert placed.running is True

@@ -100,7 +100,7 @@ def test_a_guest_that_arrives_on_the_drained_node_prevents_the_reboot(nodes: Nod
     nodes.patch("pve1")
     nodes.reach("patch")
     nodes.cluster.guests[300] = "pve1"
-    assert "Guest 300 runs on the drained node" in nodes.after().reason
+    assert "Guest 300 is running on the drained node" in nodes.after().reason
     nodes.do("resume")
     assert (nodes.after().outcome, nodes.changes()) == ("ok", ["evacuate", "apply", "evacuate", "reboot", "restore"])
 

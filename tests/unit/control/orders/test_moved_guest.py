@@ -130,7 +130,7 @@ def test_no_order_goes_to_an_agent_that_cannot_do_it(cluster):
         cluster.lacks(feature)
         order = cluster.order(cluster.place(feature))
         assert (order.agent_id, order.outcome) == ("agent-pve1", "refused"), feature
-        assert "update" in order.reason.lower() or "Order again." in order.reason
+        assert "update" in order.reason.lower() or "Start the task again." in order.reason
 
 
 def test_no_order_goes_to_a_node_that_forbids_it(cluster):

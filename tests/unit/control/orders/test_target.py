@@ -29,7 +29,7 @@ def test_target_kind_comes_from_the_inventory(database: Database, now: datetime)
 
 def test_deleted_template_or_wrong_kind_guest_is_rejected(database: Database, now: datetime) -> None:
     batch_site.build(database, now)
-    for vmid, why in ((103, "is gone"), (104, "is a template")):
+    for vmid, why in ((103, "no longer exists"), (104, "is a template")):
         with pytest.raises(Conflict, match=why):
             find(database, vmid)
     with pytest.raises(ValidationFailed, match="is a virtual machine"):

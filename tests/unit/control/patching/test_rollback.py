@@ -114,7 +114,7 @@ def test_a_tool_that_makes_zfs_snapshots_is_named(fleet: TestClient, preview: st
     node = proxmox_store.Node("n", TEAM, "c1", "c1", "pve1", "", 1, "9.0", facts, "a1", now, now)
     change(fleet, lambda tx: proxmox_store.put(tx, node, known=False))
     (warning,) = fleet.get(preview).json()["warnings"]
-    assert "(autosnap_*). If one is newer than nanny-1" in warning
+    assert "(autosnap_*). If such a snapshot is newer than nanny-1" in warning
 
 
 @pytest.mark.safeguard

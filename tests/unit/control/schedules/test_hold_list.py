@@ -106,7 +106,7 @@ def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
         assert "this order need not be repeated" in text
         assert ("It takes mail: check whether any arrived" in text) == takes_mail
         assert "Still held back: cart 2." in text
-        assert "order again" not in text
+        assert "start the task again" not in text
     assert "that patch has succeeded" in console.get(f"/console/orders/{first}").text
 
 

@@ -130,7 +130,7 @@ def test_half_configured_package_gets_no_repetition_but_its_command(database: Da
     assert fleet.begun("apply") == ["shop"]
     (item,) = fleet.last_report().summary[0].items
     assert f"'nanny-ops patch {fleet.machines['shop'].vmid} --repair'" in item.advice
-    assert "order again" not in item.advice
+    assert "start the task again" not in item.advice
 
 
 def test_failed_pull_is_repeated_twice_and_fails_no_guest(database: Database, now: datetime) -> None:

@@ -29,7 +29,7 @@ def test_a_container_whose_relocation_fails_runs_and_the_mode_is_not_entered(tmp
     pve = SimulatedPve(tmp_path)
     pve.add(103, ha=True, storage="thin")
     pve.snapshot(103, "before")
-    assert "non-migratable snapshot exists. It runs on pve1." in pve.evacuate({103: "pve2"}).reason
+    assert "non-migratable snapshot exists. The guest is running on pve1." in pve.evacuate({103: "pve2"}).reason
     pve.rounds(10)
     assert (pve.running(), pve.state.ha_maintenance, len(pve.done("vzshutdown"))) == ({103: "pve1"}, set(), 1)
 
@@ -38,7 +38,7 @@ def test_guest_that_ha_fails_to_start_elsewhere_is_brought_back(tmp_path: Path) 
     pve = SimulatedPve(tmp_path)
     pve.add(103, ha=True).behaviour.fails_on = {"pve2"}
     pve.state.update_ha("ct:103", max_relocate=0)
-    assert "startup for container '103' failed. It runs on pve1." in pve.evacuate({103: "pve2"}).reason
+    assert "startup for container '103' failed. The guest is running on pve1." in pve.evacuate({103: "pve2"}).reason
     assert (pve.running(), pve.state.ha["ct:103"].wanted) == ({103: "pve1"}, "started")
 
 

@@ -74,7 +74,7 @@ def test_a_container_that_does_not_start_on_its_target_is_moved_back_and_started
     pve.add(107, hookscript=HOOK)
     pve.put_hook("pve1")
     result = pve.evacuate({107: "pve3"})
-    assert result.reason.endswith(f"script '{HOOK}' does not exist. It runs on pve1.")
+    assert result.reason.endswith(f"script '{HOOK}' does not exist. The guest is running on pve1.")
     assert result.reading is not None
     assert [(guest.node, guest.running, guest.downtime_seconds > 0) for guest in result.reading.guests] == [
         ("pve1", True, True)

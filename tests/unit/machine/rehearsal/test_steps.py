@@ -177,7 +177,7 @@ def test_a_cancelled_rehearsal_removes_its_clone(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("settings", "reason"),
     [
-        ({"unprivileged": 0}, "It is privileged"),
+        ({"unprivileged": 0}, "The container is privileged"),
         ({"dev0": "/dev/ttyUSB0"}, "a device of the node (dev0)"),
         ({"hookscript": "local:snippets/hook.sh"}, "a hook script"),
         ({"lxc": [["lxc.mount.entry", "/srv srv none bind"]]}, "raw LXC settings (lxc.mount.entry)"),

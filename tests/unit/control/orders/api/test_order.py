@@ -53,7 +53,7 @@ def test_a_key_returns_the_same_order_whatever_its_kind(fleet: TestClient) -> No
         ({"kind": "reboot", "vmdi": 100}, "vmdi: is not a field of this request."),
         ({"kind": "reboot", "timeout_seconds": "x"}, "timeout_seconds: Input should be a valid integer"),
         ({"kind": "nonsense"}, "kind: 'nonsense' is not one of "),
-        ({"kind": "rollout"}, "is placed by POST /api/rollouts or 'nanny-ops patch GUEST'."),
+        ({"kind": "rollout"}, "is started by POST /api/rollouts or 'nanny-ops patch GUEST'."),
         ({"kind": ["rollout"]}, "is not one of "),
         ({"kind": "rebot"}, "Did you mean 'reboot'?"),
         ({"vmid": 100}, "kind: Field required"),

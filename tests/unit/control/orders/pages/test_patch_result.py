@@ -131,7 +131,7 @@ def test_the_overview_gives_the_reason_of_a_held_fix_beside_one_that_was_left(
     (detail,) = [
         item["detail"] for item in fleet.get("/api/overview").json()["attention"] if "Security" in item["title"]
     ]
-    assert "shop: Security fixes not installed: tls (was on hold at the last update check: Frozen), zlib" in detail
+    assert "shop: Security updates not installed: tls (was on hold at the last update check: Frozen), zlib" in detail
     assert "to install" not in detail
 
 

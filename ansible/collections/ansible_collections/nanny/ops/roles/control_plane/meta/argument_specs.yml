@@ -75,10 +75,10 @@ argument_specs:
             description: "Hours to keep events for replay."
             type: int
           output_retention_days:
-            description: "Days to keep the output of scripts after an order has ended; 0 keeps it forever."
+            description: "Days to keep the output of scripts after a task has ended; 0 keeps it forever."
             type: int
           operation_retention_days:
-            description: "Days to keep ended orders and batches, except their audit entries; 0 keeps them forever."
+            description: "Days to keep ended tasks and batches, except their audit entries; 0 keeps them forever."
             type: int
           survey_hours:
             description: >-
@@ -155,10 +155,10 @@ argument_specs:
             type: str
             choices: ["on", "off"]
           patch_rest_failures:
-            description: "Technical failures in a row after which a node is paused: its batch orders wait."
+            description: "Technical failures in a row after which a node is paused: its batch tasks wait."
             type: int
           patch_rest_seconds:
-            description: "Seconds that a node is paused before one of its orders is tried."
+            description: "Seconds that a node is paused before one of its tasks is tried."
             type: int
           backup_keep:
             description: "Number of backups to keep; the oldest are deleted."
