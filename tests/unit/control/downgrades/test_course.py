@@ -247,3 +247,43 @@ def test_a_guess_about_a_broken_guest_is_offered_as_a_search(node: Node, monkeyp
 @pytest.mark.parametrize(("outcome", "is_said"), [(Outcome.CANCELLED, True), (Outcome.REFUSED, False)])
 def test_the_outcome_decides_whether_a_summary_says_that_nothing_has_changed(outcome: Outcome, is_said: bool) -> None:
     assert ("No package was changed." in ending.summary(Progress(), outcome, "It has ended.")) == is_said
+
+
+@pytest.mark.parametrize(
+    ("faulty", "symptom", "headline"),
+    [("nginx", "ended", "; the failure is fixed"), ("openssl", "stays", ", but the failure continues")],
+)
+def test_a_later_check_updates_a_result_that_was_not_verified(
+    node: Node, faulty: str, symptom: str, headline: str
+) -> None:
+    node.signal, node.has_clients = "request", False
+    node.monday(faulty)
+    path = f"/api/downgrades/{node.downgrade('nginx')['id']}"
+    node.check()
+    assert node.http.get(path).json()["record"]["headline"] == "nginx downgraded; fix not verified yet"
+    node.has_clients = True
+    node.check()
+    run = node.http.get(path).json()
+    assert (run["outcome"], run["symptom"], run["record"]["headline"]) == ("ok", symptom, f"nginx downgraded{headline}")
+    assert "not verified" not in run["reason"]
+    assert len(messages(node, "downgrade.ended")) == 1
+
+
+@pytest.mark.parametrize("is_downgraded", [False, True])
+def test_a_version_that_no_target_was_offered_is_refused(node: Node, is_downgraded: bool) -> None:
+    node.monday()
+    if is_downgraded:
+        node.downgrade("nginx")
+    refused = node.place("nginx=9.9")
+    assert (refused.status_code, refused.json()["error"]["details"]["refusal"]) == (409, "unknown_version")
+    assert "No host or guest was offered nginx 9.9" in refused.text
+
+
+@pytest.mark.parametrize("version", ["3", "0.9"])
+def test_a_playbook_may_name_a_pending_or_an_older_version(node: Node, version: str) -> None:
+    node.monday()
+    node.newest = 3
+    node.check()
+    run = node.downgrade(f"nginx={version}")
+    assert (run["outcome"], node.has) == ("nothing_to_do", ALL_NEW)
+    assert run["warnings"][0].endswith("web1 has nginx=2.")
