@@ -20,7 +20,6 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import SEARCH_STEPS
-from nanny_ops.protocol.agents.policy import how_to_allow
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
@@ -58,6 +57,15 @@ def options_for(tx: Tx, machine: Machine, request: DowngradeRequest, updates: Se
     return found
 
 
+def are_supported(tx: Tx, machine: Machine) -> bool:
+    """Return whether a node can run the steps of a search, which an older agent or pinned script cannot."""
+    if SEARCH_STEPS not in machine.agent.features:
+        return False
+    # Only the script for apt downgrades packages.
+    script = scripts.among(tx, scripts.for_families(tx, ["debian"]), policies.pinned_scripts(tx, machine.agent))
+    return script_support.declares(script, script_support.DOWNGRADE_STEP)
+
+
 @dataclass(frozen=True)
 class Drafts:
     """Makes the drafts for one target. Each method raises as ``order_service.draft`` does."""
@@ -70,8 +78,8 @@ class Drafts:
 
     @property
     def has_steps(self) -> bool:
-        """Return whether the agent accepts the orders of :meth:`step`."""
-        return SEARCH_STEPS in self.machine.agent.features
+        """Return whether the node can run :meth:`step`."""
+        return are_supported(self.tx, self.machine)
 
     def step(self, downgrade: Sequence[RecentUpdate], restore: Sequence[RecentUpdate]) -> StoredOrder:
         """Return one step of a search, which downgrades some updates and installs downgraded updates again.
@@ -86,8 +94,6 @@ class Drafts:
         else:
             request = replace(request, protect="none", ignore_exclusion=True)
         order = self._draft(request)
-        if not all(is_image(one.source) for one in (*downgrade, *restore)):
-            self._require_script_with_steps(order)
         wanted = Downgrade(
             packages=list(dict.fromkeys(one.source for one in downgrade)),
             restore=list(dict.fromkeys(one.source for one in restore)),
@@ -134,17 +140,6 @@ class Drafts:
         policies.require_downgrades(self.tx, agent, self.machine.target.vmid, self.now)
         if any(is_image(one.source) for one in updates) and (refusal := image.obstacle(self.tx, agent)):
             raise Conflict(refusal)
-
-    def _require_script_with_steps(self, order: StoredOrder) -> None:
-        """Raise Conflict if the node's policy pins an earlier script, with which the node would refuse the step."""
-        script = scripts.named(self.tx, order.script_id or "", [order.team_id])
-        newer = scripts.replacement_of(script)
-        if newer and not script_support.declares(script, script_support.DOWNGRADE_STEP):
-            raise Conflict(
-                f"The local policy of {self.machine.agent.hostname} pins an earlier version of the script "
-                f"{script.name}, which cannot run a search. {how_to_allow(newer)} Then start the search again.",
-                refusal="pinned_script",
-            )
 
     @property
     def _broken(self) -> list[str]:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import choices, ending, symptoms
+from nanny_ops.control.downgrades import choices, ending, steps, symptoms
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
@@ -18,7 +18,6 @@ from nanny_ops.control.patching.failure import (
     repair_check,
 )
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import SEARCH_STEPS
 from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -48,7 +47,7 @@ def start(
         candidates=candidates,
         groups=ordering.groups(_preferred(tx, machine, [one for one in chosen if one.source in needs]), needs),
         left_out=scope.left_out,
-        uses_steps=SEARCH_STEPS in machine.agent.features,
+        uses_steps=steps.are_supported(tx, machine),
         reported=reported,
         patch_damage=damage if symptoms.DAMAGE in reported else None,
     )
@@ -85,8 +84,8 @@ def _unsupported(tx: Tx, machine: Machine) -> dict[str, str]:
             if one.is_vendor_release
         }
     if images := [one.source for one in machine.updates if is_image(one.source)]:
-        if SEARCH_STEPS not in machine.agent.features:
-            found |= dict.fromkeys(images, "needs an agent of 0.9.0 or later")
+        if not steps.are_supported(tx, machine):
+            found |= dict.fromkeys(images, "needs the agent and the scripts of 0.9.0 or later")
         elif image.obstacle(tx, machine.agent):
             found |= dict.fromkeys(images, "the node does not allow changes of images")
     return found
@@ -154,7 +153,10 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
     if any(is_image(one.source) for one in search.candidates):
         found.append(downgrade_images.RECREATED)
     if not search.uses_steps:
-        found.append("This agent is older than 0.9.0, so it reinstalls from the repository, which must be reachable.")
+        found.append(
+            "The node's agent or pinned script is older than 0.9.0. "
+            "The search therefore reinstalls updates from the repository, which must be reachable."
+        )
     return found
 
 

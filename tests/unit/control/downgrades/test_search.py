@@ -275,7 +275,7 @@ def test_plan_and_result_list_each_update_that_is_left_out(node: Node) -> None:
     assert "nginx (may have migrated data), acl (needed by nginx)" in node.downgrade(search=True)["reason"]
 
 
-def test_a_pinned_script_without_steps_refuses_the_search_until_the_new_script_is_allowed(node: Node) -> None:
+def test_a_node_that_pins_a_script_without_steps_searches_as_an_older_agent_does(node: Node) -> None:
     def pin(*digests: str) -> None:
         policy = PolicyReport(file="/policy.toml", operations=["patch", "rollback"], scripts=list(digests))
         node.write(lambda tx: policies.ingest(tx, HostAgent("a1", "team-default", "pve1"), policy, node.now))
@@ -285,12 +285,12 @@ def test_a_pinned_script_without_steps_refuses_the_search_until_the_new_script_i
     older = replace(present, id="apt-1", sha256="1" * 64, content=present.content.replace(STEP_MARK, b"\n"))
     node.write(lambda tx: script_store.add(tx, older))
     pin(older.sha256)
-    refusal = node.plan(search=True)["refusal"]
-    assert "pins an earlier version of the script apt, which cannot run a search" in refusal
-    assert f'add "{present.sha256}" to the list scripts' in refusal
-    assert (node.place(search=True).status_code, node.advance()) == (409, [])
-    assert node.plan("acl")["refusal"] == ""
+    plan = node.plan(search=True)
+    assert plan["refusal"] == ""
+    assert any("reinstalls updates from the repository" in note for note in plan["notes"])
     pin(older.sha256, present.sha256)
+    assert not any("from the repository" in note for note in node.plan(search=True)["notes"])
+    pin(older.sha256)
     assert node.downgrade(search=True)["faulty"] == ["acl"]
 
 
