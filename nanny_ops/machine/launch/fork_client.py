@@ -75,7 +75,10 @@ def short_path(folder: Path) -> Iterator[str]:
 
 def socket_name() -> str:
     """Return the server's socket name, which is unique to the version and location of the code."""
-    code = "\0".join((nanny_ops.__version__, nanny_ops.__file__, sys.executable))
+    # Python keeps a '..' of the path that started it, but a child process may see the path without. Symbolic links
+    # are not resolved, since the interpreters of all virtual environments link to the same file.
+    paths = (os.path.normpath(path) for path in (nanny_ops.__file__, sys.executable))
+    code = "\0".join((nanny_ops.__version__, *paths))
     return hashlib.sha256(code.encode()).hexdigest()[:16]
 
 
