@@ -3,7 +3,10 @@
 import hashlib
 import re
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Literal
+
+from nanny_ops.protocol.text.local_times import moment
 
 #: Prefix of the names of snapshots that nanny-ops creates.
 PREFIX = "nanny-"
@@ -20,9 +23,18 @@ SnapshotKind = Literal["snapshot", "backup"]
 SnapshotState = Literal["made", "kept", "rolled_back", "removed", "gone", "foreign"]
 
 
-def description(operation_id: str) -> str:
-    """Return the description of a snapshot in Proxmox VE."""
-    return f"Made before operation {operation_id}; removed by age and count."
+def description(operation_id: str, change: str = "patch", expires_at: datetime | None = None) -> str:
+    """Return the description of a snapshot in Proxmox VE, taken before a ``change`` such as a patch.
+
+    All releases recognize their snapshots by the words up to the semicolon. The control plane can move the expiry
+    later on, so the description also names the command that shows the current one.
+    """
+    planned = f"by {moment(expires_at)} if the {change} succeeds" if expires_at else "no date is known yet"
+    return (
+        f"Made before operation {operation_id}; nanny-ops took this snapshot so that the {change} can be rolled back.\n"
+        f"Expires: {planned}; 'nanny-ops snapshot list' shows the current date.\n"
+        f"Result: nanny-ops patch show {operation_id}"
+    )
 
 
 def skips_mounts(name: str) -> bool:

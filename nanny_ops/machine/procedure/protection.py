@@ -6,7 +6,7 @@ snapshot fails for a cause that passes, or for a nearly full storage.
 
 from contextlib import suppress
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from nanny_ops.errors import (
@@ -218,13 +218,19 @@ def _snapshot(context: JobContext, pve: PveGuest) -> str:
     record = Record(vmid=pve.vmid, name=snapshot.name_for(purpose), job_id=context.job.job_id, made=now.timestamp())
     context.records.add(replace(record, pinned=True))
     context.journal.note(snapshot=record.name, protecting=True)
-    created = snapshot.create(
-        pve.api, guest, purpose, description(context.job.job_id), pace=context.pace, root=context.root
-    )
+    created = snapshot.create(pve.api, guest, purpose, _description(context, now), pace=context.pace, root=context.root)
     at = clock.stamp(datetime.fromtimestamp(created.made, UTC))
     protection = Protection(kind="snapshot", name=created.name, made_at=at, ours=True, upid=created.upid)
     context.journal.note(protection=protection)
     return f"Snapshot {created.name} was created."
+
+
+def _description(context: JobContext, now: datetime) -> str:
+    """Return the description of the job's snapshot; the plan's age limit is never below the snapshot's lifetime."""
+    plan = context.plan
+    change = "release upgrade" if plan.release_upgrade else "downgrade" if plan.downgrade else "patch"
+    expires_at = now + timedelta(hours=plan.keep_snapshot_hours) if plan.keep_snapshot_hours < ANY_AGE else None
+    return description(context.job.job_id, change, expires_at)
 
 
 def _random_suffix(context: JobContext) -> str:

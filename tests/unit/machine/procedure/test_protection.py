@@ -193,3 +193,19 @@ def test_an_unfinished_snapshot_stops_the_patch_although_its_guest_looks_idle(tm
     play = Play(tmp_path, Plan(protect="prefer-snapshot"), WithoutTaskList(takes={"vzsnapshot": 10**6}))
     assert play.workflow().run().outcome is Outcome.UNPROTECTED
     assert play.scripts_run == 0
+
+
+@pytest.mark.parametrize(
+    ("hours", "expiry"), [(48, "by 2026-11-23 21:16 UTC if the patch succeeds"), (ANY_AGE, "no date is known yet")]
+)
+def test_snapshot_description_gives_the_reason_the_expiry_and_the_command(
+    tmp_path: Path, hours: int, expiry: str
+) -> None:
+    play = Play(tmp_path, replace(SNAPSHOT, keep_snapshot_hours=hours))
+    protection.protect(play.context())
+    (taken,) = play.node.snapshots.values()
+    assert taken["description"].splitlines() == [
+        "Made before operation op-1; nanny-ops took this snapshot so that the patch can be rolled back.",
+        f"Expires: {expiry}; 'nanny-ops snapshot list' shows the current date.",
+        "Result: nanny-ops patch show op-1",
+    ]
