@@ -1,6 +1,6 @@
 """Why no agent takes the orders for a node's guests: none runs there, or one waits for a user to confirm it."""
 
-from nanny_ops.control.agents.store import node_claim_store
+from nanny_ops.control.agents.store import agent_store, node_claim_store
 from nanny_ops.control.db.database import Tx
 
 #: How a node gets an agent, a new identity or a newer version.
@@ -9,7 +9,20 @@ JOIN = "run 'nanny-ops join', and paste the resulting line on the node"
 
 def explain(tx: Tx, scope: str, node: str) -> str:
     """Return why a guest on a node without an accepted agent gets no order."""
-    return awaited_decision(tx, scope, node) or f"No agent runs on its node {node}. To add one, {JOIN}."
+    if reason := awaited_decision(tx, scope, node) or _awaited_report(tx, scope, node):
+        return reason
+    return f"No agent runs on its node {node}. To add one, {JOIN}."
+
+
+def _awaited_report(tx: Tx, scope: str, node: str) -> str:
+    """Return the explanation if a new agent has the node's name; only its first report links it to the node."""
+    names = tx.found(("agents without node", scope), lambda: agent_store.hostnames_without_node(tx, scope))
+    if node.lower() not in {name.lower().partition(".")[0] for name in names}:
+        return ""
+    return (
+        f"The agent on {node} is registered, but its first report has not been stored yet."
+        " Try again in a minute; if this persists, run 'nanny-agent status' on the node."
+    )
 
 
 def awaited_decision(tx: Tx, scope: str, node: str) -> str:

@@ -9,6 +9,7 @@ from typing import Any
 from sqlalchemy import ColumnElement, Executable, bindparam, exists, func, insert, select, update
 
 from nanny_ops.control.db.tables.core import agents, metrics
+from nanny_ops.control.db.tables.proxmox import clusters, nodes
 from nanny_ops.control.db.transaction import RowWrite, Tx, has_prefix, total_of
 from nanny_ops.protocol.agents.dialect import API_V1, Dialect
 
@@ -103,6 +104,14 @@ def is_name_taken(tx: Tx, team_id: str, hostname: str) -> bool:
 def hostnames(tx: Tx, team_id: str) -> list[str]:
     """Return the host name of each agent of a team that is not revoked."""
     query = select(agents.c.hostname).where(agents.c.team_id == team_id, agents.c.status != "revoked")
+    return list(tx.connection.execute(query).scalars())
+
+
+def hostnames_without_node(tx: Tx, cluster_pk: str) -> list[str]:
+    """Return the host names of the active agents that have reported no node, in the team of a cluster."""
+    teams = select(clusters.c.team_id).where(clusters.c.id == cluster_pk)
+    is_new = agents.c.cluster_pk.is_(None) & ~exists().where(nodes.c.scope == agents.c.id)
+    query = select(agents.c.hostname).where(agents.c.team_id.in_(teams), agents.c.status == "active", is_new)
     return list(tx.connection.execute(query).scalars())
 
 
