@@ -131,6 +131,8 @@ class CveCoverage:
     warnings: list[str]
     #: Guests that nanny-ops cannot patch, and whose CVEs no check or feed would tell; ``targets`` omits them.
     left_alone: int = 0
+    #: Whether the latest patches or update checks still have to be matched, so that a fixed CVE may be listed as open.
+    updating: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

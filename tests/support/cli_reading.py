@@ -21,6 +21,8 @@ VARYING = {
     r"(^- The next run is on .*)\n  ": r"\1 ",
     # The newest is first, and either search may end last.
     r"^(handled +)(db1: [^;\n]*); (web1: .*)": r"\1\3; \2",
+    # CVEs are matched in the background, some seconds after a patch.
+    r"^The latest patches and update checks may not be included yet\..*\n": "",
     # The daily check and the removal of snapshots add orders in their own time.
     r"\d+ completed,": "NUMBER completed,",
     r"127\.0\.0\.1:(?!8080)\d+": "127.0.0.1:PORT",

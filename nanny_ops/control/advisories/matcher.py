@@ -96,6 +96,11 @@ class Matcher:
             rest = min(LONGEST_REST, REST_FACTOR * (self._ended - began))
             self._rests_until = self._ended + max(rest, min(FULL_INTERVAL, REST_PER_TARGET * targets))
 
+    def is_behind(self, tx: Tx) -> bool:
+        """Return whether something has changed since the last round, so that stored findings may be outdated."""
+        mark = self._read_mark(tx)
+        return mark is not None and mark != self._mark
+
     def _read_mark(self, tx: Tx) -> object:
         """Return a value that changes with most that matching depends on; None without any advisories."""
         feeds = [(row.digest, row.fetched_at) for row in feed_store.every(tx).values() if row.digest]

@@ -23,6 +23,7 @@ from nanny_ops.errors import NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol.cve import STATE_WORDS, Coverage, CveFinding, Severity, normalize
 from nanny_ops.protocol.text.clock import now, stamp
 
+UPDATING = "The latest patches and update checks may not be included yet. Run this command again in a few minutes."
 app = Noun(
     "Known vulnerabilities in installed packages.",
     cls=with_default("list", before_argument="show", argument=r"(?i:.*cve)|\W*\d"),
@@ -83,7 +84,9 @@ ACCEPTANCE_COLUMNS: dict[str, Column] = {
 
 @app.command("list")
 def list_cves(
-    every: Annotated[bool, typer.Option("--all", help="Also those without a fix, negligible or accepted.")] = False,
+    every: Annotated[
+        bool, typer.Option("--all", help="Include CVEs that have no fix, are negligible or are accepted.")
+    ] = False,
     guest: Guest = "",
     host: Host = "",
     package: Annotated[str, typer.Option(help="Only in source packages whose names contain this.")] = "",
@@ -93,8 +96,9 @@ def list_cves(
     as_json: AsJson = False,
     limit: Limit = 100,
 ) -> None:
-    """List the CVEs that can be fixed or are exploited, the most urgent first."""
+    """List open CVEs that have a fix or are known to be exploited, the most urgent first."""
     with connect() as client:
+        coverage = client.cve_coverage()  # first: an update that ends meanwhile must not hide that the rows are old
         if key := _target_id(client, guest, host):
             found = client.cves_of(key, ALL, all=str(every or bool(state)))
             rows = [asdict(one) for one in found if _matches(one, package, state, severity, exploited=exploited)]
@@ -104,14 +108,15 @@ def list_cves(
         else:
             filters = {"package": package, "state": state, "severity": severity, "exploited": str(exploited)}
             rows = [asdict(row) for row in client.cves(limit + 1, all=str(every), **filters)]
-            coverage = client.cve_coverage()
             warnings = coverage.warnings
     if rows or as_json or not warnings:
         show(rows[:limit], URGENCY | FINDING if key else COLUMNS, as_json=as_json)
     else:
-        print("No open CVE is known, but not everything is known.", file=sys.stderr)
+        print("No open CVEs were found, but the data is incomplete.", file=sys.stderr)
     if rows[limit:]:
         print(f"These are the {limit} most urgent; --limit shows more.", file=sys.stderr)
+    if coverage.updating:
+        print(UPDATING, file=sys.stderr)
     warn(*warnings)
 
 
@@ -181,7 +186,7 @@ def accept(
 
 @app.command("reopen")
 def reopen(cve: CveId, guest: Guest = "", host: Host = "") -> None:
-    """End the acceptance of a CVE; by default all of them."""
+    """Reopen an accepted CVE; by default wherever it was accepted."""
     with connect() as client:
         name, key = normalize(cve), _target_id(client, guest, host)
         active = client.cve_acceptances(ALL, active="true")
@@ -196,7 +201,7 @@ def reopen(cve: CveId, guest: Guest = "", host: Host = "") -> None:
 
 @app.command("accepted")
 def list_acceptances(
-    every: Annotated[bool, typer.Option("--all", help="Include ended ones.")] = False,
+    every: Annotated[bool, typer.Option("--all", help="Include acceptances that expired or were withdrawn.")] = False,
     as_json: AsJson = False,
     limit: Limit = 500,
 ) -> None:
@@ -217,7 +222,7 @@ def report(
     as_json: AsJson = False,
     limit: Limit = 100,
 ) -> None:
-    """Report what was open, overdue, accepted and closed in a period, when, and by which order."""
+    """Report what was open, overdue, accepted and closed in a period, when, and by which task."""
     form = cve_report.format_of(output) if output else ""
     with connect() as client:
         filters = {"since": since, "until": until, "cve": cve, "target_id": _target_id(client, guest, host)}

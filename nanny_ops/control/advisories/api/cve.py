@@ -1,6 +1,6 @@
 """CVEs of hosts and guests: list, show, accept."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Any, ClassVar, Literal
 
 from fastapi import Body, Path, Query
@@ -81,7 +81,7 @@ async def list_cves(
     found, coverage = await control.database.read(
         lambda tx: (
             advisory_query.page(tx, person, wanted, paging.limit, paging.offset),
-            advisory_query.coverage(tx, person, control.clock()),
+            replace(advisory_query.coverage(tx, person, control.clock()), updating=control.matcher.is_behind(tx)),
         )
     )
     return CveList(**dict(paging.of(*found)), coverage=coverage)

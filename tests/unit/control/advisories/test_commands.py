@@ -21,6 +21,7 @@ from nanny_ops.client import Client
 from nanny_ops.control.accounts import users
 from nanny_ops.control.advisories import bundle
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
+from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.errors import Conflict, Forbidden, SettingsError, ValidationFailed
@@ -107,6 +108,18 @@ def test_the_manual_shows_the_list(run: Run, now: datetime, monkeypatch: pytest.
     run("enable")
     transcripts.use_terminal(monkeypatch, lambda: now)
     transcripts.check("cves.md", "nanny-ops cve list", run("list").output)
+
+
+@pytest.mark.parametrize("line", ["list", "list --guest web1"])
+def test_list_says_that_it_is_outdated_until_the_matcher_has_run(
+    run: Run, monkeypatch: pytest.MonkeyPatch, line: str
+) -> None:
+    run("enable")
+    assert cve.UPDATING not in run(line).stderr
+    monkeypatch.setattr(exposure_store, "change_mark", lambda _: ("a patch has ended",))
+    assert cve.UPDATING in run(line).stderr
+    run("refresh")
+    assert cve.UPDATING not in run(line).stderr
 
 
 def test_a_guest_that_was_exposed_is_shown_as_fixed(run: Run, console: TestClient, fleet: TestClient) -> None:
