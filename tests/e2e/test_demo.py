@@ -152,7 +152,7 @@ def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_command
 
 
 def assert_the_story(shown: str) -> None:
-    lines, words = [line for line in shown.splitlines() if "still at work" not in line], " ".join(shown.split())
+    lines, words = [line for line in shown.splitlines() if "still running" not in line], " ".join(shown.split())
     assert [line.split()[0] for line in lines[2:5]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
     assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
@@ -162,7 +162,7 @@ def assert_the_story(shown: str) -> None:
     assert "demo-notes 1.1.0" in words, shown
     assert '/var/log/demo-shop.log said: "/etc/demo-shop.conf: the setting legacy_cart has been' in words, shown
     assert "now shows the application's setup page" in words, shown
-    assert "Watches are shortened" in words, shown
+    assert "health checks wait only" in words, shown
     assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
     assert "3 of 3 requests GET /export at demo-contacts failed" in words, shown
     assert "cause is demo-contacts" not in words, shown  # a failed request is no direct evidence

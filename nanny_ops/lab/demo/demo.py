@@ -39,8 +39,10 @@ from nanny_ops.protocol.token import Scope
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the demo; the exit code is 1 if its story has not ended as it should."""
-    parser = argparse.ArgumentParser(prog="./run demo", description="See a schedule roll a guest back.")
-    parser.add_argument("--once", action="store_true", help="End after the result.")
+    parser = argparse.ArgumentParser(
+        prog="./run demo", description="Run scheduled patching, with rollbacks, on a simulated cluster."
+    )
+    parser.add_argument("--once", action="store_true", help="Exit after the demonstration.")
     parser.add_argument("--port", type=int, default=8000, help="Port of the control plane; the next free one if taken.")
     parser.add_argument("--maintenance", action="store_true", help="Show a node maintenance on simulated nodes.")
     options = parser.parse_args(argv)
@@ -115,7 +117,7 @@ def _print_cast(lab: Lab) -> None:
         say("All guests are SIMULATED; as root, three are real containers.")
     else:
         say("All guests are SIMULATED. " + " ".join(lxc.missing()))
-    say("Updates and CVEs are made up. A package breaks db1, and a new release loses the data of web1.")
+    say("Updates and CVEs are made up. One update breaks db1, and another update destroys data on web1.")
 
 
 def _wait_for_interrupt(stage: Stage, suggestions: str) -> NoReturn:
@@ -127,7 +129,7 @@ The demo stays up until Ctrl-C. Console: {stage.url}/console ({EMAIL}, {stage.pa
 Open a second terminal, and paste these two lines; a login to your own control plane stays as it is:
   export PATH={shlex.quote(str(PROGRAMS))}:"$PATH"
   export NANNY_URL={stage.url} NANNY_TOKEN={token} NANNY_TEAM=
-Then try there the commands of the README, or:
+In that terminal, try the commands from the README, or these:
 {suggestions}""",
         flush=True,
     )

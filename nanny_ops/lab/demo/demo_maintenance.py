@@ -27,9 +27,9 @@ SETTINGS = {"NANNY_SURVEY_HOURS": "0"}
 #: Seconds that a simulated patch or reboot takes, and seconds until the agents must have reported.
 STEP_SECONDS, TIMEOUT = 6.0, 120
 TOUR = """\
-  1. Maintenance: choose "Plan a maintenance", tick the nodes and make the plan. It says which guests cannot move.
-  2. Choose "Change the plan", allow the restart of containers, and make the plan again.
-  3. Start it, and follow each node as it is drained, patched, rebooted and refilled. Try Pause and Abort."""
+  1. Maintenance: choose "Plan a maintenance", select the nodes, and create the plan. It lists blocked guests.
+  2. Choose "Change the plan", allow the restart of containers, and create the plan again.
+  3. Start it, and follow each node as it is drained, patched and rebooted. Try Pause and Abort."""
 COMMANDS = (
     "nanny-ops node patch pve1 pve2 pve3 --restart-containers",
     "nanny-ops node patch pve1 pve2 pve3 --restart-containers --apply --watch",

@@ -35,12 +35,12 @@ def play(stage: Stage, lab: Lab) -> None:
     if _use(lab, SINCE) is not None:
         raise MachineError("The export on mail1 should fail since its patch.")
     say(f"\nMonday: users add {', '.join(SINCE)} to the address book on mail1, and its export fails.")
-    say("Each guest is checked for a week after its patch; a dry run makes that check now.")
+    say("Each guest is monitored for a week after its patch. A dry run checks mail1 immediately.")
     stage.run("patch mail1 --dry-run")
     story = _story(stage)
-    say("No cause is known, so 'nanny-ops status' states the facts and offers a search:")
+    say("The cause is not known yet. 'nanny-ops status' shows the failure, and how to find the faulty update:")
     say(textwrap.fill(" ".join([story.symptom, *story.notes[:1]]), WIDTH, initial_indent="  ", subsequent_indent="  "))
-    say(f"The search is '{story.way_back}'. To save time, the demo names the update:")
+    say(f"'{story.way_back}' would find it by bisection. To save time, the demo downgrades it directly:")
     stage.show(f"patch downgrade mail1 {demo_contacts.NAME} --yes")
     time.sleep(silence.RESTART_GRACE.total_seconds())  # requests during the restarts after a downgrade do not count
     contacts = demo_contacts.export(lab)
@@ -49,7 +49,7 @@ def play(stage: Stage, lab: Lab) -> None:
     if _packages(lab) != patched | {demo_contacts.NAME: demo_contacts.OLD.version}:
         raise MachineError(f"The downgrade should have changed only {demo_contacts.NAME}.")
     stage.check_for_updates({"vmids": [MAIL]})  # sees that export, which confirms the cause
-    say(f"\nThe export works again, with Monday's data: {', '.join(contacts)}. All other updates stay.")
+    say(f"\nThe export works again, with Monday's data: {', '.join(contacts)}. All other updates remain installed.")
 
 
 def _use(lab: Lab, contacts: list[str]) -> list[str] | None:

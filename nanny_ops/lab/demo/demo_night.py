@@ -32,8 +32,8 @@ def prepare(stage: Stage, lab: Lab, registry: str) -> None:
 
 def play(stage: Stage, lab: Lab) -> None:
     """Add the schedule, run it, and show what came of it. Raises MachineError if that is not the story."""
-    say("\nA schedule patches all guests but cache1, which is left for you.")
-    say(f"Watches are shortened: the pauses of each health check are 1/{SPEED} of those on a real node.")
+    say("\nA schedule patches all guests except cache1, which you can patch yourself later.")
+    say(f"To save time, health checks wait only 1/{SPEED} as long as on a real node.")
     stage.run(f"schedule add {SCHEDULE} {_quiet_day()} 02:00 --exclude-guest {CACHE} --updaters --recheck 0")
     stage.run(f"schedule run {SCHEDULE}")
     stage.wait("the schedule's run", _Progress(stage).tell)

@@ -39,21 +39,21 @@ def suggestions(lab: Lab) -> str:
     """Return the commands to try, each with what it shows."""
     commands = {
         "status": "what needs attention",
-        "hold list": "the three faulty updates, which patches now leave out",
-        f"schedule run {SCHEDULE} --watch": "runs the night again; the faulty updates stay held",
+        "hold list": "the three faulty updates, which are now held",
+        f"schedule run {SCHEDULE} --watch": "repeats the patch run; the faulty updates stay held",
         f"hold remove {demo_shop.NEW.name}": "releases that update, so that the next patch breaks db1 again",
-        f"patch {WEB} --yes": "installs an update that has appeared since the night",
+        f"patch {WEB} --yes": "installs an update that appeared after the patch run",
         "cve list": "the CVE that is still open",
         "image list": "the Compose project on cache1; its Docker is SIMULATED",
     }
     if lab.real_vmids():
         commands |= {
-            "patch db1 --rehearse --include-held demo-shop --yes": "the bad version breaks only a clone",
-            "release-upgrade list": "the obstacles to a made-up Debian 13",
-            f"investigate {WEB} --watch": "finds the file system that the demo has filled",
+            "patch db1 --rehearse --include-held demo-shop --yes": "the faulty version breaks only a clone",
+            "release-upgrade list": "what blocks the upgrade to a made-up Debian 13",
+            f"investigate {WEB} --watch": "finds the file system that the demo filled",
         }
     else:
-        commands[f'investigate {WEB} "Why is it slow?" --watch'] = "finds the process that the demo has left in a loop"
+        commands[f'investigate {WEB} "Why is it slow?" --watch'] = "finds the process that the demo left in a busy loop"
     lines = [f"  nanny-ops {command:<{COMMAND_WIDTH}}  # {shows}" for command, shows in commands.items()]
     if lab.real_vmids():
         lines += ["To enter db1, as root:", f"  {demo_guests.pct_of(lab, DB)} exec {DB} -- bash"]

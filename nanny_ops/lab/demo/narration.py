@@ -31,7 +31,7 @@ class _Screen(logging.Handler):
     def break_silences(self, seconds: float, is_over: threading.Event) -> None:
         while not is_over.wait(seconds / 10):
             if time.monotonic() - self.printed_at >= seconds:
-                say(f"  still at work, after {time.monotonic() - self.began:.0f} s")
+                say(f"  still running after {time.monotonic() - self.began:.0f} s")
 
 
 @contextlib.contextmanager

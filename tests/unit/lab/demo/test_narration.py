@@ -8,4 +8,4 @@ from tests.support.waiting import until
 
 def test_a_silence_is_broken_by_a_line(capsys: pytest.CaptureFixture[str]) -> None:
     with narration.on_screen(quiet=0.05):
-        until(lambda: "still at work" in capsys.readouterr().out, "a line is printed")
+        until(lambda: "still running" in capsys.readouterr().out, "a line is printed")
