@@ -31,7 +31,7 @@ def main(argv: Sequence[str]) -> int:
         print(f"./run install: {harmless(error.message)}", file=sys.stderr)
         return 2 if isinstance(error, SettingsError) else 1
     except KeyboardInterrupt:
-        print("\n./run install: Interrupted. Run it again to go on.", file=sys.stderr)
+        print("\n./run install: Interrupted. Run it again to continue.", file=sys.stderr)
         return 130
     return 0
 

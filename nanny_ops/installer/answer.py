@@ -76,6 +76,6 @@ def _parsed(text: str) -> object:
 
 def _refusal(what: str) -> MachineError:
     return MachineError(
-        f"The control plane has answered with {what}, so its answer is not used. Check its settings; if they are "
+        f"The control plane answered with {what}, so its answer is not used. Check its settings; if they are "
         "right, somebody may have changed its programs."
     )

@@ -193,6 +193,6 @@ def _create(host: Host, planned: Plan, template: str) -> None:
 def _remove(host: Host, vmid: int, terminal: Terminal) -> None:
     host.run("pct", "stop", str(vmid))
     if host.run("pct", "destroy", str(vmid), "--purge", "1", timeout=LONG).exit_code == 0:
-        terminal.say(f"Container {vmid} is removed again.")
+        terminal.say(f"Container {vmid} was removed again.")
     else:
         terminal.say(f"Container {vmid} holds no data, but could not be removed; try 'pct destroy {vmid}'.")

@@ -10,7 +10,7 @@ from nanny_ops.installer.options import OF_CONTAINER, Options
 from nanny_ops.installer.terminal import Terminal, yes_or_no
 
 ADVISORIES = "Download security advisories of the distributions from the internet, every 6 hours"
-IMAGE_CHECKS = "Registries and GitHub will be asked for newer images and applications (--no-image-checks: never)."
+IMAGE_CHECKS = "Registries and GitHub will be queried for newer images and applications (--no-image-checks: never)."
 
 
 def install(host: Host, wanted: Options, terminal: Terminal) -> None:

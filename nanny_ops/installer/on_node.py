@@ -71,7 +71,9 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
             introduction = "To join another node or cluster, run this as root there within an hour:"
             control_plane.show_join_line(invitation, package, terminal, introduction)
         if copy:
-            terminal.say("\nIt is still empty. These commands bring back the lost one, with its accounts and agents:\n")
+            terminal.say(
+                "\nThe new control plane is empty. These commands restore the lost one, with its accounts and agents:\n"
+            )
             terminal.say(backup_copy.restore_commands(vmid, copy))
 
 
@@ -135,8 +137,8 @@ def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
     downloads = "downloaded from the internet every 6 hours (--no-advisories: never)"
     scripts = "any that an operator adds, as root (--strict: only those that come with the agent)"
     if wanted.strict:
-        scripts = "only those that come with the agent ('nanny-agent allow' allows your own)"
-    asks = "registries and GitHub are asked for newer versions (--no-image-checks: never)"
+        scripts = "only those that come with the agent ('nanny-agent allow' enables custom scripts)"
+    asks = "registries and GitHub are queried for newer versions (--no-image-checks: never)"
     return {
         "Container": f"{planned.vmid} on {node.name}, unprivileged, up to {MEMORY} MiB, starts with the node",
         "Disk": f"{DISK} GiB on {planned.storage}",
@@ -146,7 +148,7 @@ def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
         **({"Proxy": str(planned.proxy)} if planned.proxy.url else {}),
         "Admin": wanted.email,
         "Advisories": downloads if wanted.advisories else "not downloaded",
-        "Images": asks if wanted.image_checks else "no registry is asked",
+        "Images": asks if wanted.image_checks else "no registry is queried",
         "Nodes": "none joins" if wanted.no_join else joins,
     } | ({} if wanted.no_join else {"Scripts": scripts} | _privileges(node))
 

@@ -134,23 +134,32 @@ def build_parser() -> argparse.ArgumentParser:
     add("--yes", "-y", action="store_true", help="Ask nothing, and take the defaults.")
     add("--email", type=email, metavar="ADDRESS", help="E-mail address of the first admin.")
     add("--password-stdin", action="store_true", help="Read that admin's password, instead of generating one.")
-    add("--name", type=host_name, help="Host name or IP address by which nodes and browsers reach it.")
-    add("--port", type=int, help="Its port; by default 8443.")
+    add("--name", type=host_name, help="Host name or IP address by which nodes and browsers reach the control plane.")
+    add("--port", type=int, help="Port of the control plane; by default 8443.")
     add("--advisories", action=argparse.BooleanOptionalAction, help="Download security advisories; by default yes.")
-    add("--image-checks", action=argparse.BooleanOptionalAction, help="Ask for newer images and applications.")
+    add(
+        "--image-checks",
+        action=argparse.BooleanOptionalAction,
+        help="Query registries and GitHub for newer images and applications.",
+    )
     add("--proxy", type=proxy, metavar="URL|none", help="HTTP proxy for advisories and for a container's updates.")
     add = parser.add_argument_group("on a node of Proxmox VE").add_argument
     add("--allow", type=level, metavar="|".join(LEVELS), help=f"What the nodes allow: {', '.join(LEVELS.values())}.")
     add("--strict", action="store_true", help="New nodes run only shipped scripts; the default unless unattended.")
-    add("--auditor-only", action="store_true", help="Not needed: the agents' own API tokens always only audit.")
+    add("--auditor-only", action="store_true", help="Not needed: the agents' own API tokens are always read-only.")
     add("--no-join", action="store_true", help="Only print the join command.")
     add("--here", action="store_true", help="Install on the node itself, without a container.")
     add("--vmid", type=int, help="Id of the container; by default the next free one.")
-    add("--storage", help="Storage of its disk; by default the roomiest one that has snapshots.")
-    add("--template", metavar="VOLUME", help="Its template, of Debian 12 or 13; by default the node's Debian.")
-    add("--bridge", help="Its bridge; by default that of the node's address.")
-    add("--vlan", type=int, metavar="TAG", help="Its VLAN; by default that of the node's address.")
-    add("--address", help="Its IPv4 address, such as 192.0.2.50/24; by default from DHCP.")
+    add("--storage", help="Storage of the container; by default the one with most free space that supports snapshots.")
+    add("--template", metavar="VOLUME", help="Container template, of Debian 12 or 13; by default the node's Debian.")
+    add("--bridge", help="Bridge of the container; by default that of the node's address.")
+    add("--vlan", type=int, metavar="TAG", help="VLAN of the container; by default that of the node's address.")
+    add("--address", help="IPv4 address of the container, such as 192.0.2.50/24; by default from DHCP.")
     add("--gateway", help="The gateway for --address; by default the node's.")
-    add("--nameserver", type=addresses, metavar="ADDRESS,...", help="Its name servers; by default the node's.")
+    add(
+        "--nameserver",
+        type=addresses,
+        metavar="ADDRESS,...",
+        help="Name servers of the container; by default the node's.",
+    )
     return parser

@@ -147,7 +147,9 @@ class Node:
         listed = ", ".join(f"{row['storage']} ({row.get('avail', 0) >> 30} GiB free)" for row in rows) or "none"
         fit = [row for row in rows if (row["storage"] == wanted if wanted else row.get("avail", 0) >> 30 >= DISK)]
         if not fit:
-            problem = f"'{wanted}' is no active storage for containers" if wanted else f"No storage has {DISK} GiB free"
+            problem = (
+                f"'{wanted}' is not an active storage for containers" if wanted else f"No storage has {DISK} GiB free"
+            )
             raise SettingsError(f"{problem}. For --storage there is: {listed}.")
         return str(max(fit, key=lambda row: (row["type"] in WITH_SNAPSHOTS, row.get("avail", 0)))["storage"])
 

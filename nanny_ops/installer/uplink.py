@@ -65,7 +65,7 @@ class Proxy:
     def warnings(self) -> list[str]:
         """Return what will not work if the proxy is the only way out."""
         if self.is_foreign:
-            return [f"The proxy from {self.source} is no HTTP proxy, so the container gets none. Give --proxy."]
+            return [f"The proxy from {self.source} is not an HTTP proxy, so the container gets none. Give --proxy."]
         if not self.url:
             return []
         if not self.for_apt:

@@ -101,7 +101,7 @@ class PatchOptions:
             since=(0, 7),
             careful="updates that replace a package",
             words=("updates", "renamed packages are replaced"),
-            help="Let a protected update replace packages.",
+            help="Allow updates that replace packages, if there is a snapshot or backup.",
         ),
     ] = False
     autoremove: bool = False
@@ -122,14 +122,14 @@ class PatchOptions:
         bool,
         Option(
             since=(0, 6),
-            careful="the rollback for a lost function",
-            words=("after a failure", "a lost function is undone"),
-            help="Also roll back for a lost function, such as a page.",
+            careful="the rollback for a failed web page or port",
+            words=("after a failure", "a failed web page or port causes a rollback"),
+            help="Also roll back if a web page or port stops working.",
         ),
     ] = False
     #: With the probe ``services``: save the installed version of each replaced package for 14 days, for a downgrade.
     save_packages: Annotated[
-        bool, Option(since=(0, 7), help="In a careful patch, save replaced packages for a downgrade.")
+        bool, Option(since=(0, 7), help="Save replaced packages for a downgrade; needs the health check.")
     ] = True
     #: With that: a guest that the patch breaks, and that cannot be rolled back, gets its likely suspect downgraded.
     auto_downgrade: Annotated[
@@ -138,8 +138,8 @@ class PatchOptions:
             since=(0, 7),
             careful="the downgrade where no rollback is possible",
             only_with="save_packages",
-            words=("after a failure", "without a snapshot, the suspect is downgraded"),
-            help="Downgrade the suspect if no rollback is possible.",
+            words=("after a failure", "without a snapshot, the suspected update is downgraded"),
+            help="Downgrade the suspected update if no rollback is possible.",
         ),
     ] = False
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses

@@ -13,7 +13,7 @@ from tests.support.user_texts import messages, pages
 
 COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
 COMMANDS = "|".join(reference_only.COMMANDS)
-#: ``order run unpin`` is the only command for its job.
+#: ``task run unpin`` is the only command for its job.
 SECOND_WAYS = re.compile(
     rf"(?:nanny-ops |['`])(?:{COMMANDS})\b(?! unpin)|^(?:{COMMANDS}) --"
     r"|--(?:vmid|lxc|exclude-vmid|exclude-name)\b|schedule (?:add|change) [^'`\n]*--name\b"

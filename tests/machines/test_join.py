@@ -148,7 +148,7 @@ def join_resumes_after_a_failure_and_rejects_a_wrong_host_key(site: Site) -> Non
     code, said = site.sh(f"{line} --allow guests --yes")
     site.must("umount /etc/credstore")
     assert code == 1, said
-    assert "This step has failed: Create the API token" in said
+    assert "This step failed: Create the API token" in said
     assert "run this again" in said
     assert site.agents() == {}
 

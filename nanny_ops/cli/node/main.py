@@ -120,7 +120,9 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
                 text = argparse.SUPPRESS  # these would bury the few options that matter there
             command.add_argument(row.flag, *short, dest=row.name, metavar=row.kind.upper(), help=text)
     if name in {"register", "unregister"}:
-        command.add_argument("--yes", "-y", action="store_true", help="Accepted; it never asks.")
+        command.add_argument(
+            "--yes", "-y", action="store_true", help="Accepted for compatibility; this command never asks."
+        )
     _add_own_flags(command, name)
 
 
@@ -143,8 +145,8 @@ def _add_own_flags(command: argparse.ArgumentParser, name: str) -> None:
         command.add_argument("--rules", metavar="FOLDER", help="Folder with additional rules.")
         command.add_argument("--verbose", action="store_true", help="List every command.")
     if name == "profile":
-        command.add_argument("--guest", metavar="VMID", help="Take that of this guest instead of the machine itself.")
-        text = "Also keep the status and type of this page, such as http://localhost/; repeatable."
+        command.add_argument("--guest", metavar="VMID", help="Profile this guest instead of the machine itself.")
+        text = "Also record the status and content type of this page, such as http://localhost/; repeatable."
         command.add_argument("--page", metavar="URL", action="append", default=[], help=text)
     if name in {"diagnose", "profile"}:
         text = "Settings file of the privileged helper, which keeps the profiles."
@@ -379,7 +381,7 @@ def _lost_identity(settings: Settings) -> list[Loss]:
     if not os.path.lexists(settings.token_path):
         return []
     agent_id = agent_id_of(settings)
-    text = f"This machine loses its identity {agent_id}, and takes no more orders of that agent."
+    text = f"This machine loses its identity {agent_id}, and runs no more tasks for that agent."
     return [Loss(code="identity", text=text, names=[agent_id], final=True)]
 
 
@@ -438,7 +440,7 @@ def _allow(settings: Settings, dependencies: Dependencies, options: argparse.Nam
 
 Command = Callable[[Settings, Dependencies, argparse.Namespace], int]
 COMMANDS: dict[str, tuple[Command, str]] = {
-    "join": (_join, "Create what this node's agent lacks: roles, tokens and policy; shows the changes first."),
+    "join": (_join, "Create missing roles, tokens and the policy for this node's agent; shows the changes first."),
     "leave": (_leave, "Undo the join command: revoke the agent, and remove its tokens, roles and package."),
     "allow": (_allow, "Allow features on this node or its cluster, or list them; shows the changes first."),
     "withdraw": (_allow, "Withdraw features; without own-scripts, only the scripts that came with the agent run."),
@@ -448,9 +450,9 @@ COMMANDS: dict[str, tuple[Command, str]] = {
     ),
     "run": (_run_again, "Run the agent until SIGTERM; with an enrollment token it registers first if necessary."),
     "status": (show_status, "Show the status of this agent; changes nothing and takes at most five seconds."),
-    "policy": (show_policy, "Show what this machine's owner allows, or check whether it allows one order."),
+    "policy": (show_policy, "Show this machine's policy, or check whether it allows a task."),
     "diagnose": (_diagnose, "Find the cause of a problem on this machine or in a guest; changes nothing."),
-    "profile": (_profile, "Keep what this machine or a guest serves now, for investigations to compare with."),
+    "profile": (_profile, "Record the current services of this machine or a guest, as a baseline for investigations."),
     "collect": (_collect, "Print one sample of metrics as JSON without sending it."),
     "self-test": (self_test, "Check whether this version can run as the agent here; changes nothing."),
     "trust": (

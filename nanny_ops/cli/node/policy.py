@@ -36,7 +36,7 @@ ANY_SCRIPT = "-"
 #: Fields of a reported policy that are not from its file.
 _OF_ACCESS = frozenset({"job_token", "proxmox_error", "surplus_privileges"})
 ROLLBACK_NOTE = (
-    "This policy allows ordered rollbacks, which discard all that a guest has written since a snapshot of nanny-ops. "
+    "This policy allows manual rollbacks, which discard all data that a guest wrote since a nanny-ops snapshot. "
     "To forbid them, add: ordered_rollbacks = false"
 )
 
@@ -48,23 +48,24 @@ def add_question(command: argparse.ArgumentParser) -> None:
         nargs="?",
         choices=("show", "check"),
         default="show",
-        help="show the policy (default), or check one order.",
+        help="show the policy (default), or check whether it allows a task.",
     )
     command.add_argument(
+        "--task",
         "--order",
         dest="operation",
         metavar="KIND",
         choices=OPERATIONS,
         default=PATCH,
-        help="Kind of the order; patch by default.",
+        help="Kind of task; patch by default.",
     )
     command.add_argument("--operation", choices=OPERATIONS, help=argparse.SUPPRESS)  # its former name
     command.add_argument(
         "--mode", choices=("dry-run", "apply"), default="apply", help="Mode of a patch; apply by default."
     )
-    command.add_argument("--target", default=HOST, help="Target of the order: host (default) or a guest's number.")
+    command.add_argument("--target", default=HOST, help="Target of the task: host (default) or a guest's number.")
     command.add_argument("--script-sha256", default=ANY_SCRIPT, help="SHA-256 of the script of a patch.")
-    command.add_argument("--at", default="", help="Start time of the order (UTC, ISO 8601); now by default.")
+    command.add_argument("--at", default="", help="Start time of the task (UTC, ISO 8601); now by default.")
     command.add_argument("--command", dest="command_name", default="", help="Check a read-only command.")
     command.add_argument("--commands", action="store_true", help="List the commands that a policy can allow.")
 

@@ -32,7 +32,7 @@ def keep_profile(settings: Settings, options: argparse.Namespace) -> int:
     if history and history.system == taken.system:
         for change, _ in profile_history.changes(history, taken, now):
             print(f"Since the last good state: {change.text}.")
-    print(f"The profile of the {target.name} is kept; investigations compare with it.")
+    print(f"The profile of the {target.name} was saved as the baseline for investigations.")
     return 0
 
 

@@ -36,7 +36,7 @@ def self_test(settings: Settings, dependencies: Dependencies, options: argparse.
     kept = orders(settings.state_dir / spool.NAME)
     if note := helper_note(helper_state(settings)):
         print(note, file=sys.stderr)
-    print(f"{count} modules, settings, keys, identity and {counted(kept, 'order')} can be read.")
+    print(f"{count} modules, settings, keys, identity and {counted(kept, 'task')} can be read.")
     return 0
 
 

@@ -26,17 +26,20 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         ),
         "finding": (
             "nanny_ops.cli.operator.fleet.finding",
-            "Missing backups, full storages and other things that the control plane notices by itself.",
+            "Problems that nanny-ops detected, such as missing backups and full storages.",
         ),
         "guest": ("nanny_ops.cli.operator.fleet.proxmox:guest", "Containers and virtual machines."),
         "node": ("nanny_ops.cli.operator.fleet.proxmox:node", "Proxmox VE nodes."),
         "cluster": ("nanny_ops.cli.operator.fleet.proxmox:cluster", "Proxmox VE clusters."),
         "storage": ("nanny_ops.cli.operator.fleet.proxmox:storage", "Storages of each node."),
-        "task": ("nanny_ops.cli.operator.fleet.proxmox:task", "Failed tasks of Proxmox VE."),
+        "task": (
+            "nanny_ops.cli.operator.fleet.task",
+            "Tasks of nanny-ops, such as patches and reboots, and failed Proxmox VE tasks.",
+        ),
         "event": ("nanny_ops.cli.operator.fleet.event", "Changes in the fleet."),
         "notification": (
             "nanny_ops.cli.operator.notifications.notification",
-            "Send the report and failures by mail, push, chat or webhook; call a heartbeat.",
+            "Send reports and alerts by e-mail, push, chat or webhook; send a heartbeat.",
         ),
     },
     "Patching": {
@@ -45,9 +48,9 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "image": ("nanny_ops.cli.operator.fleet.image", "Container images of guests, and their updates."),
         "cve": ("nanny_ops.cli.operator.fleet.cve", "Known vulnerabilities in installed packages."),
         "patch": ("nanny_ops.cli.operator.patching.patch", "Patch hosts and guests."),
-        "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
-        "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),
-        "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Follow, approve and stop the patches of many targets."),
+        "window": ("nanny_ops.cli.operator.windows.window", "Maintenance windows: times at which patching is allowed."),
+        "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Schedules for recurring patch runs."),
+        "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Follow, approve and stop staged rollouts."),
         "report": (
             "nanny_ops.cli.operator.notifications.report",
             "Show the report of the last patch run, rollout or node maintenance.",
@@ -56,10 +59,10 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
             "nanny_ops.cli.operator.patching.release_upgrade",
             "Check readiness for the next release, and upgrade Debian guests.",
         ),
-        "order": ("nanny_ops.cli.operator.patching.order", "Orders of every kind: patches, reboots and others."),
-        "hold": ("nanny_ops.cli.operator.patching.hold", "Hold packages back."),
+        "order": ("nanny_ops.cli.operator.patching.order", "Former name of 'task'; 'order list' is 'task history'."),
+        "hold": ("nanny_ops.cli.operator.patching.hold", "Hold packages at their installed version."),
         "reboot": ("nanny_ops.cli.operator.patching.reboot", "Reboot hosts and guests."),
-        "snapshot": ("nanny_ops.cli.operator.fleet.snapshot", "Snapshots and backups made by orders."),
+        "snapshot": ("nanny_ops.cli.operator.fleet.snapshot", "Snapshots and backups taken by nanny-ops."),
         "script": ("nanny_ops.cli.operator.scripts.script", "Patch scripts."),
         "signing-key": ("nanny_ops.cli.operator.scripts.signing_key", "Keys that sign scripts."),
     },
@@ -67,7 +70,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "ask": ("nanny_ops.cli.operator.assistant.chat:single", "Ask a question about the fleet."),
         "chat": ("nanny_ops.cli.operator.assistant.chat", "Talk to the assistant, and approve its plans."),
         "mcp": ("nanny_ops.cli.operator.assistant.mcp", "Offer the assistant's tools to an MCP client."),
-        "supply": ("nanny_ops.cli.operator.assistant.supply", "Prices and shapes for cost estimates."),
+        "supply": ("nanny_ops.cli.operator.assistant.supply", "Prices and guest sizes for cost estimates."),
         "investigate": (
             "nanny_ops.cli.operator.investigations.investigation:start",
             "Find the cause of a problem of a guest or host.",
@@ -79,7 +82,10 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     },
     "Ansible": {
         "playbook": ("nanny_ops.cli.operator.playbooks.playbook", "Run playbooks on the control plane."),
-        "play": ("nanny_ops.cli.operator.playbooks.play_report", "Reports of plays that ran elsewhere."),
+        "play": (
+            "nanny_ops.cli.operator.playbooks.play_report",
+            "Reports of Ansible plays that ran on other machines.",
+        ),
     },
     "Agents": {
         "join": ("nanny_ops.cli.operator.accounts.join", "Print the command that joins a node."),
@@ -95,20 +101,20 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "user": ("nanny_ops.cli.operator.accounts.user", "Accounts."),
         "team": ("nanny_ops.cli.operator.accounts.team", "Teams and their members."),
         "token": ("nanny_ops.cli.operator.accounts.token:own", "Tokens for automation and single agents."),
-        "audit": ("nanny_ops.cli.operator.accounts.audit", "Who did what."),
-        "undo": ("nanny_ops.cli.operator.accounts.undo", "Bring back what a command has removed or replaced."),
+        "audit": ("nanny_ops.cli.operator.accounts.audit", "The audit log: who did what, and when."),
+        "undo": ("nanny_ops.cli.operator.accounts.undo", "Restore an object that a command removed or replaced."),
     },
     "Server": {
         "serve": ("nanny_ops.cli.operator.server.serve", "Run the control plane."),
-        "db": ("nanny_ops.cli.operator.server.db", "Upgrade, back up and restore its database."),
-        "certificate": ("nanny_ops.cli.operator.server.certificate", "Make and show its certificate."),
+        "db": ("nanny_ops.cli.operator.server.db", "Upgrade, back up and restore the database."),
+        "certificate": ("nanny_ops.cli.operator.server.certificate", "Create and show the TLS certificate."),
         "lab": ("nanny_ops.cli.operator.server.lab", "A simulated cluster for tests."),
     },
 }
 NOUNS: dict[str, tuple[str, str]] = {name: held for group in GROUPS.values() for name, held in group.items()}
 #: What ``--help`` shows, as it is typed: about twelve everyday commands. All others are in ``--help-all``.
 EVERYDAY: dict[str, dict[str, str]] = {
-    "Look": {
+    "View": {
         "status": "What needs attention, and the next run.",
         "report": "The report of the last run.",
         "updates": "Pending updates of hosts and guests.",
@@ -116,11 +122,11 @@ EVERYDAY: dict[str, dict[str, str]] = {
         "guest list": "Containers and virtual machines.",
     },
     "Patch": {
-        "patch GUEST": "Patch one guest now, with a rollback.",
-        "patch downgrade": "Take an update back, and keep all data.",
-        "snapshot rollback": "Take a whole guest back; newer data is lost.",
+        "patch GUEST": "Patch now, with snapshot and health check.",
+        "patch downgrade": "Downgrade an update, and keep all data.",
+        "snapshot rollback": "Roll a guest back; newer data is lost.",
         "reboot GUEST": "Reboot a guest or host.",
-        "schedule add": "Patch every week, at night.",
+        "schedule add": "Schedule recurring patch runs.",
         "hold add PACKAGE": "Keep a package at its version.",
     },
     "Diagnose": {
@@ -128,7 +134,7 @@ EVERYDAY: dict[str, dict[str, str]] = {
     },
     "Set up": {
         "join": "Print the command that joins a node.",
-        "notification add": "Get the report by mail, push or chat.",
+        "notification add": "Get reports by e-mail, push or chat.",
         "login": "Sign in to a control plane.",
     },
 }
@@ -142,7 +148,7 @@ FORGOTTEN = " For a forgotten password, run 'nanny-ops-admin user password --ema
 NEXT: tuple[tuple[type[NannyError], str], ...] = (
     (LoginFailed, ""),
     (Unauthorized, " Sign in with 'nanny-ops login'; if NANNY_TOKEN is set, renew or unset it." + FORGOTTEN),
-    (Unreachable, " Is it running, and is NANNY_URL right?"),
+    (Unreachable, " Check that the control plane is running, and that NANNY_URL is correct."),
 )
 
 

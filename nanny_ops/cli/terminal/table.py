@@ -25,6 +25,21 @@ from nanny_ops.cli.terminal.value_format import printable as printable
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.clock import now, parse_stamp
 
+#: Released headings and labels, each with the standard term that a terminal shows instead.
+TERMS = {
+    "order": "task",
+    "orders": "tasks",
+    "ordered": "requested",
+    "orders in 24 h": "tasks in 24 h",
+    "its work": "last run id",
+    "outcome": "task result",
+    "verdict": "health result",
+    "condition": "health",
+    "held back": "held",
+    "left alone": "not patched",
+    "left out": "skipped",
+    "packages left out": "excluded packages",
+}
 AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 Limit = Annotated[int, typer.Option("--limit", min=1, max=100_000, help="Maximum number of rows.")]
 #: A column: a key, or a key and the function that formats its value.
@@ -93,7 +108,10 @@ def show(
     wanted = columns if is_complete else _visible_columns(columns, rows)
     if piped and is_piped():
         wanted = piped
-    table = [list(wanted), *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows)]
+    table = [
+        list(map(for_people, wanted)),
+        *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows),
+    ]
     if is_complete:
         head, *body = _one_line_each(table)
     else:
@@ -128,7 +146,7 @@ def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
     if as_json:
         print(json.dumps(dict(row), indent=2))
         return
-    fields = {label(key): _named(key, written(value, key)) for key, value in row.items()}
+    fields = {for_people(label(key)): _named(key, written(value, key)) for key, value in row.items()}
     fields = {key: text for key, text in fields.items() if text}
     width = max(map(len, fields), default=0)
     room = window() - width - len(layout.GAP) if is_window() else sys.maxsize
@@ -137,6 +155,11 @@ def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
         print(
             "\n".join([f"{key:{width}}{layout.GAP}{first}", *(" " * (width + len(layout.GAP)) + item for item in rest)])
         )
+
+
+def for_people(heading: str) -> str:
+    """Return the standard term for a heading on a terminal; scripts get the released heading."""
+    return TERMS.get(heading, heading) if is_window() else heading
 
 
 def is_piped() -> bool:

@@ -45,7 +45,7 @@ ANY_KEY, OFFLINE = "control-plane", "offline"
 MAX_SIGNERS = 16
 #: A failed redirection or a full disk leaves an empty file too. One with a comment is taken to be meant.
 EMPTY = (
-    "The policy file is empty, which allows all patches. "
+    "The policy file is empty, which allows all patches, and lets the control plane run any script as root. "
     'If that is meant, write operations = ["patch", "investigation"].'
 )
 

@@ -17,7 +17,10 @@ ANY_STORAGE = "@auto"
 #: Said before anything else about an order that installs and asks for no protection.
 NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
 #: The answer to ``careful`` in a request, or a part of one, that cannot give all of it.
-ELSEWHERE = 'For a careful patch, send "careful": true at the top level of POST /api/rollouts or POST /api/schedules.'
+ELSEWHERE = (
+    'For a patch with snapshot, health check and rollback, send "careful": true at the top level of '
+    "POST /api/rollouts or POST /api/schedules."
+)
 #: Fields of ``PatchTerms``. Old snapshots are pruned by the settings of the control plane, as after any patch.
 POLICY: dict[str, Any] = {
     "mode": "apply",
@@ -46,15 +49,15 @@ MAINTENANCE: dict[str, Any] = {"remove_snapshots": True}
 #: What each default that a stored schedule may lack is called in its preview.
 WORDS = {
     "protect": "a snapshot or backup",
-    "probes": "the check of services",
+    "probes": "the health check",
     "restart_services": "restarts of services",
     "rings": "a canary",
     "versions": "tested versions",
-    "halt_on": "the halt for a degraded guest",
-    "after_failure": "going on after a failure",
-    "recheck_minutes": "the recheck before the report",
-    "max_rollbacks": "the search for a faulty update in the same night",
-    "remove_snapshots": "the removal of patches' snapshots that keep a working guest from moving",
+    "halt_on": "halting when a guest is degraded",
+    "after_failure": "continuing after a failure",
+    "recheck_minutes": "a second health check before the report",
+    "max_rollbacks": "the search for a faulty update in the same run",
+    "remove_snapshots": "the removal of patch snapshots that block the migration of a healthy guest",
     **{name: DECLARED[name].careful for name in SCHEDULE_POLICY},
 }
 _PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}

@@ -23,9 +23,9 @@ DRY_RUN = "This is a dry run: it lists the updates and installs nothing."
 _LEFT_OUT = {"excluded": "Not selected here; other patches may include it.", "stopped": "Not running."}
 #: What becomes of an update that no canary got, by ``if_untested``.
 _IF_UNTESTED = {
-    "install": "An update that no canary got is installed all the same.",
-    "skip": "An update that no canary got is left.",
-    "halt": "An update that no canary got halts the work.",
+    "install": "Updates that no canary tested are installed anyway.",
+    "skip": "Updates that no canary tested are skipped.",
+    "halt": "An update that no canary tested halts the run.",
 }
 
 
@@ -109,7 +109,7 @@ def pace(ring: Ring | PlannedRing) -> str:
 
 def _timing(plan: RolloutPlan) -> Iterator[str]:
     if names := join(target.name for target in _targets(plan) if target.was_missed and not target.doubt):
-        yield f"Missed by the last run, and so first in their ring: {names}."
+        yield f"Patched first in their ring, because the last run missed them: {names}."
     if plan.time_warning:
         yield plan.time_warning
 
@@ -136,12 +136,12 @@ def _dependencies(targets: Sequence[PlannedTarget]) -> list[str]:
     parts = [f"{name} (used by {join(clients[name])})" for name in servers[:MAX_REASONS]]
     if len(servers) > MAX_REASONS:
         parts.append(f"{len(servers) - MAX_REASONS} more")
-    return [f"Servers go first in their ring, and never beside their clients: {'; '.join(parts)}."]
+    return [f"Servers are patched first in their ring, never together with their clients: {'; '.join(parts)}."]
 
 
 def _left_out(plan: RolloutPlan) -> Iterator[str]:
     others = [item for item in plan.skipped if item.why != "template" and not item.kept_by]
-    yield from _by_reason("Left out", [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in others])
+    yield from _by_reason("Skipped", [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in others])
     if line := kept_by.line((item.name, item.kept_by) for item in plan.skipped if item.kept_by):
         yield line
     excluded = [item for item in plan.skipped if item.kept_by == "admin"]
@@ -154,7 +154,7 @@ def _why_canary(plan: RolloutPlan, ring: PlannedRing) -> str:
 
 def _ring_targets(plan: RolloutPlan, ring: PlannedRing) -> str:
     why, size = _why_canary(plan, ring), len(ring.targets)
-    done = "To patch" if plan.request.policy.mode == "apply" else "To check"
+    done = "To patch" if plan.request.policy.mode == "apply" else "To scan"
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
     how = ", as the canary" if why else f", {pace(ring)}" if size > ring.concurrency else ""
     waits = plan.request.min_age_hours and plan.request.policy.mode == "apply"
@@ -171,18 +171,18 @@ def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
     is_last, size, why = ring is plan.rings[-1], len(ring.targets), _why_canary(plan, ring)
     parts = [_ring_targets(plan, ring), why]
     if ring.widen and size > ring.concurrency:
-        parts.append("Each success makes room for one more, up to the limits of node, storage and cluster.")
+        parts.append("Each success allows one more concurrent patch, up to the node, storage and cluster limits.")
     if plan.request.versions == "tested" and plan.request.policy.mode == "apply" and ring is not plan.rings[0]:
         parts.append(_versions(ring.targets))
         is_canary_idle = not any(target.may_have_work for target in plan.rings[0].targets)
         if is_canary_idle and any(target.packages and VERSIONS not in target.lacks for target in ring.targets):
             parts.append(_IF_UNTESTED.get(plan.request.if_untested, ""))
     if why and size == 1 and plan.request.continues:
-        parts.append("If it fails, the work halts, unless the cause is found and can be held back.")
+        parts.append("If the canary fails, the run halts, unless the faulty update is found and held.")
     elif ring.error_budget and ring.error_budget < size:
-        parts.append(f"The work halts if more than {counted(ring.error_budget, 'of them fails', 'of them fail')}.")
+        parts.append(f"The run halts if more than {counted(ring.error_budget, 'of them fails', 'of them fail')}.")
     elif not ring.error_budget and (size > 1 or not is_last):
-        parts.append(f"The work halts if {'it' if size == 1 else 'one of them'} fails.")
+        parts.append(f"The run halts if {'it' if size == 1 else 'one of them'} fails.")
     if ring.bake_seconds:
         parts.append(f"A wait of {duration.write(ring.bake_seconds)} follows.")
     return " ".join(filter(None, parts))
@@ -240,13 +240,13 @@ def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterat
 def _sure_snapshots(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     snapshots = [target for target in targets if target.protection == "snapshot"]
     if names := join(target.name for target in snapshots if not target.protection_gap):
-        yield f"A snapshot is made: {names}."
+        yield f"A snapshot is taken: {names}."
 
 
 def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     snapshots = [target for target in targets if target.protection == "snapshot"]
     yield from _by_reason(
-        "A snapshot is tried", [(one.protection_gap, one.name) for one in snapshots if one.protection_gap]
+        "A snapshot may fail", [(one.protection_gap, one.name) for one in snapshots if one.protection_gap]
     )
     if names := join(target.name for target in targets if target.protection == "backup"):
         yield f"Only a backup, which is not restored automatically: {names}."
@@ -263,7 +263,7 @@ def _images_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
         for item in one.images
         if item.why
     ]
-    yield from _by_reason("Images left", [(f"Reason: {why}.", name) for why, name in dict.fromkeys(left)])
+    yield from _by_reason("Images not updated", [(f"Reason: {why}.", name) for why, name in dict.fromkeys(left)])
 
 
 def _applications_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -276,7 +276,7 @@ def _applications_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
             if item.why == "no_snapshot":
                 reason += " To update one without a rollback, name it with --accept-outside-data."
             left.append((reason, f"{item.name} on {target.name}"))
-    yield from _by_reason("Applications left", left)
+    yield from _by_reason("Applications not updated", left)
 
 
 def _reboots(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> str:
@@ -307,12 +307,12 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
         yield "Only security updates are installed."
     yield from _further_updates(terms, targets)
     if policy.cves:
-        yield f"Only the updates that close {join(policy.cves)} are installed."
+        yield f"Only the updates that fix {join(policy.cves)} are installed."
     if terms.min_age_hours and (but := _but(targets, VERSIONS)) is not None:
         age = duration.write(terms.min_age_hours * 3600)
-        yield f"A version is installed {age} after a check first saw it, unless it closes an exploited CVE{but}."
+        yield f"A version is installed {age} after a scan first found it, unless it fixes an exploited CVE{but}."
     if policy.rehearse:
-        yield "Each container is tried on a clone first, and left as it is if that fails. No other target is patched."
+        yield "Only containers are patched. Each is tested on a clone first, and is not changed if the test fails."
     if policy.restart_services and (but := _but(targets, RESTART_SERVICES)) is not None:
         excepted = f", except {join(policy.restart_except)}" if policy.restart_except else ""
         yield f"Services that still use replaced files are restarted where that is safe{excepted}{but}."
@@ -321,13 +321,13 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
         yield from _ways_back(terms, targets, has_snapshots=snapshots)
         yield from _watch(terms, targets)
     else:
-        yield "No probe checks the health after the patch, so nothing is rolled back."
+        yield "No health check runs after the patch, so nothing is rolled back."
     if len(targets) > 1 and isinstance(terms, RolloutRequest) and terms.by_hand:
-        yield "A failure of one does not stop the others."
+        yield "A failure on one target does not stop the others."
     elif len(targets) > 1 and policy.mode == "apply":
         yield {
-            "verdict": "A target that loses a service, or whose health is unknown, counts as failed.",
-            "outcome": "A loss that is not rolled back stops nothing, unless you choose '--halt-on verdict'.",
+            "verdict": "A target with a failed service, or whose health is unknown, counts as failed.",
+            "outcome": "A failed service without a rollback does not halt the run, unless you use '--halt-on verdict'.",
         }.get(terms.halt_on, f"The rule for halting is '{terms.halt_on}'.")
     yield _reboots(terms, targets)
     if snapshots:
@@ -354,21 +354,21 @@ def _ways_back(terms: RolloutTerms, targets: Sequence[PlannedTarget], *, has_sna
     yield f"If {failure} afterwards, {result}{but}."
     lacking = [one for one in targets if one.protection != "snapshot" and not one.target.startswith("host")]
     if Way.DOWNGRADE in ways and policy.saves_packages and lacking:
-        yield "In a guest without a snapshot, the downgrade of its likely suspect is tried first, if that was saved."
+        yield "In a guest without a snapshot, the suspected update is downgraded if its previous version was saved."
 
 
 def _watch(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
     if not any(probe.kind == "services" for probe in terms.policy.probes):
         return
     if (but := _but(targets, WATCH)) is not None:
-        again = "" if terms.reboot == "never" else ", and compared in the same way after a reboot"
-        yield f"Services get time to start, are watched until they have stayed up{again}{but}."
+        again = "" if terms.reboot == "never" else ", and is repeated after a reboot"
+        yield f"The health check waits for services to start and to stay up{again}{but}."
         if terms.recheck_minutes:
             later = counted(terms.recheck_minutes, "minute")
-            yield f"They are checked again {later} after the last patch; what fails then is only reported."
+            yield f"The health check is repeated {later} after the last patch; a failure then is only reported."
     if older := join(target.name for target in targets if WATCH in target.lacks):
         later = "" if terms.reboot == "never" else ", and nothing is rolled back after a reboot"
-        yield f"Services get only a brief look on {older}{later}; update the agent."
+        yield f"Services are checked only briefly on {older}{later}; update the agent."
 
 
 def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -376,11 +376,11 @@ def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     shared = Counter(target.doubt for target in targets)
     # A doubt is a sentence on one target.
     words = {doubt: f"For each: {doubt}" if number > 1 else doubt for doubt, number in shared.items()}
-    return _by_reason("In doubt", [(words[target.doubt], target.name) for target in targets if target.doubt])
+    return _by_reason("Recently failed", [(words[target.doubt], target.name) for target in targets if target.doubt])
 
 
 def _cautions(targets: Sequence[PlannedTarget]) -> Iterator[str]:
-    return _by_reason("Take care", [(text, target.name) for target in targets for text in target.cautions])
+    return _by_reason("Caution", [(text, target.name) for target in targets for text in target.cautions])
 
 
 def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -391,7 +391,7 @@ def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
                 release = f"{application.name} {application.newest}".rstrip()
                 held.append(f"the application {release} on {target.name}")
     if held:
-        yield f"Held back by nanny-ops: {join(held)}."
+        yield f"Held by nanny-ops: {join(held)}."
 
 
 def _after_failure(plan: RolloutPlan) -> Iterator[str]:
@@ -400,11 +400,11 @@ def _after_failure(plan: RolloutPlan) -> Iterator[str]:
     yield from _held_back(_targets(plan))
     if plan.request.tries_on_guest:
         yield (
-            "After a rollback the same run installs the other updates, and searches for the faulty one: with at most "
-            f"{counted(plan.request.max_rollbacks, 'rollback')} of a guest, which each discard its latest writes."
+            "After a rollback, the same run searches for the faulty update and installs the others. This takes at most "
+            f"{counted(plan.request.max_rollbacks, 'rollback')} per guest; each rollback discards recent changes."
         )
     elif plan.request.continues:
-        yield "After a failure the next run goes on, without the suspect versions and the guests that need attention."
+        yield "After a failure, the next run continues; it skips suspected updates and guests that need attention."
 
 
 def _by_reason(label: str, reasons: Iterable[tuple[str, str]]) -> Iterator[str]:

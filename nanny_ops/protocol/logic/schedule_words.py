@@ -39,7 +39,7 @@ _PROTECTION = {
     "require-backup": "a backup, or no patch",
 }
 _PROBES = {
-    "services": "all that ran before still runs",
+    "services": "all services that ran before the patch still run",
     "unit": "the unit {} is active",
     "tcp": "port {} accepts a connection",
     "http": "{} answers",
@@ -166,7 +166,7 @@ def _updates(policy: PatchTerms) -> str:
     if policy.only:
         text += f" of {', '.join(policy.only)}"
     if policy.cves:
-        text += f" that close {', '.join(policy.cves)}"
+        text += f" that fix {', '.join(policy.cves)}"
     if policy.update_images:
         text += ", also of Docker images"
     if policy.run_updaters:
@@ -221,17 +221,19 @@ def _course(schedule: ScheduleRequest) -> dict[str, str]:
     found = dict.fromkeys(("order", "versions", "minimum age", "after a failure", "last check", "approval"), "")
     found["order"] = ", then ".join(map(_ring, schedule.rings))
     if schedule.versions == "tested":
-        found["versions"] = "those that the first guests got"
+        found["versions"] = "those tested on the first guests"
     if schedule.min_age_hours:
         found["minimum age"] = duration.describe(schedule.min_age_hours * 3600)
-    failure = "the next run goes on without the suspects" if schedule.continues else "a halted run waits for you"
+    failure = (
+        "the next run continues without the suspected updates" if schedule.continues else "a halted run waits for you"
+    )
     if schedule.tries_on_guest:
         failure = (
             f"the same run installs the rest, with at most {counted(schedule.max_rollbacks, 'rollback')} of a guest"
         )
     failure += _flags(schedule.policy, "after a failure")
     if schedule.halt_on == "verdict":
-        failure += "; a lost service counts as a failure"
+        failure += "; a failed service counts as a failure"
     found["after a failure"] = failure
     if schedule.recheck_minutes:
         found["last check"] = f"{counted(schedule.recheck_minutes, 'minute')} after the last patch"

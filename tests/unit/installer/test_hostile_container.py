@@ -165,7 +165,7 @@ def test_no_node_joins_with_a_value_of_another_form(site: Site, field: str, form
     site.answer("join", site.invitation | {field: form.format(site.invitation[field])})
     code, said = site.install("--yes")
     assert code == 1
-    assert "has answered with no valid" in said
+    assert "answered with no valid" in said
     assert COMMAND not in said
     assert site.joined == []
 
@@ -187,7 +187,7 @@ def test_any_other_answer_of_another_form_stops_the_installer(site: Site, name: 
     site.answer(name, content)
     code, said = site.install("--yes")
     assert code == 1
-    assert "The control plane has answered with" in said
+    assert "The control plane answered with" in said
     assert COMMAND not in said
     assert site.joined == []
 
@@ -197,7 +197,7 @@ def test_settings_of_another_form_stop_the_installer(site: Site, setting: str) -
     (site.folder / "control.toml").write_text(setting)
     code, said = site.install("--yes")
     assert code == 1
-    assert "has answered with no valid" in said
+    assert "answered with no valid" in said
     assert site.joined == []
 
 

@@ -123,7 +123,7 @@ def test_a_fixed_address_without_a_gateway_is_warned_of(install: Installer) -> N
         ({"datacenter": WITH_PASSWORD}, WITH_PASSWORD, "", "import them as a bundle"),
         ({"datacenter": "http://127.0.0.1:3128"}, "", "", "Only the node itself reaches its proxy"),
         ({"datacenter": "http://localhost:3128", "proxy": PROXY}, PROXY, PROXY, "from --proxy"),
-        ({"proxy_of_shell": "socks5://192.0.2.8"}, "", "", "is no HTTP proxy"),
+        ({"proxy_of_shell": "socks5://192.0.2.8"}, "", "", "is not an HTTP proxy"),
         ({"datacenter": PROXY, "proxy": ""}, "", "", "Advisories"),
     ],
 )

@@ -24,7 +24,7 @@ from nanny_ops.protocol import updater
 from nanny_ops.protocol.agents.policy import POLICY_FEATURES, PolicyFeature, describe_strictness
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL, WORKER
 
-GO_ON = "Remove the cause and run this again, which goes on from there."
+GO_ON = "Remove the cause and run this again; it continues where it stopped."
 TOO_OLD = "echo Its agent is too old for this command: upgrade the agent first. >&2; exit 1"
 OF_UPDATERS = (
     "In a guest from community-scripts, 'update' downloads unsigned code from the internet, and runs it as root in "

@@ -49,7 +49,7 @@ def choose() -> Allowance:
     numbered = {str(number): name for number, name in enumerate(ALLOWANCES, start=1)}
     answers = numbered | {name: name for name in ALLOWANCES} | {"": DEFAULT}
     choices = "".join(f"  {number}  {ALLOWANCES[name]}\n" for number, name in numbered.items())
-    question = f"What does this node allow? Nothing is changed until it is ordered or scheduled.\n{choices}"
+    question = f"What does this node allow? Nothing is changed until you start or schedule a task.\n{choices}"
     while (answer := ask(f"{question}Choose 1, 2 or 3 [2]: ", "--allow report, guests or node")) not in answers:
         question = ""
     return answers[answer]
@@ -73,7 +73,7 @@ def plan(file: Path, allowance: Allowance | None, *, strict: bool = False, rehea
         return
     if file.exists() and written_for(file) is None:
         copy = next(path for number in count(1) if not (path := Path(f"{file}.old{number}")).exists())
-        yield Step(f"Copy the present policy to {copy}", partial(write, copy, read(file), 0o644))
+        yield Step(f"Copy the current policy to {copy}", partial(write, copy, read(file), 0o644))
     text, places = policy_text(allowance), own_scripts_of(file, strict=strict)
     if places is None and strict and _limits_scripts(file):  # the new policy has neither its hashes nor its signatures
         places = frozenset()

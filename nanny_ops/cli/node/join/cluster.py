@@ -81,8 +81,8 @@ def _run_on(member: Member, pmxcfs_root: Path, command: str, stdin: bytes) -> bo
     done = run(argv, timeout=DEADLINE, stdin=stdin, env=environment())
     lines = [plain(line) for line in done.stdout.decode(errors="replace").splitlines() if line]
     if done.exit_code != 0:
-        lines += ["It did not end in time."] if done.timed_out else tail(done.stderr).splitlines()
+        lines += ["It timed out."] if done.timed_out else tail(done.stderr).splitlines()
     if done.exit_code == NO_CONNECTION:
-        lines.append(f"SSH to {member.name} has failed; 'pvecm updatecerts' on both nodes renews their trust.")
+        lines.append(f"SSH to {member.name} failed; 'pvecm updatecerts' on both nodes renews their trust.")
     print(*(f"  {line}" for line in lines), sep="\n", flush=True)
     return done.exit_code == 0

@@ -25,7 +25,7 @@ def follow(
     ``find_faults`` returns what keeps the agents that have joined from being healthy.
     """
     began, shown = clock(), set[tuple[str, int | None]]()
-    print("\nWaiting for the first reports and updates. Ctrl-C ends only the waiting.", flush=True)
+    print("\nWaiting for the first reports and updates. Ctrl-C only stops waiting.", flush=True)
     while True:
         found = ask()
         faults = find_faults(found)
@@ -40,7 +40,7 @@ def follow(
             break
         sleep(PAUSE)
     if waiting and not faults:
-        print(f"{counted(waiting, 'more check is', 'more checks are')} to come; the console shows the results.")
+        print(f"{counted(waiting, 'more update check is', 'more update checks are')} pending; see the console.")
     print(*faults, sep="\n", end="\n" if faults else "")
     return not faults
 

@@ -46,7 +46,7 @@ HELPER_SOCKET = "/run/nanny-agent-helper.socket"
 #: The oldest Proxmox VE whose privileges are known here, and whose Debian has a Python for the agent.
 OLDEST = 8
 NO_AGENT = "echo It has no agent yet: run the join command with --cluster. >&2; exit 1"
-GO_ON = "Remove the cause and run this again, which goes on from there. 'nanny-agent leave' undoes what is done."
+GO_ON = "Remove the cause and run this again; it continues where it stopped. 'nanny-agent leave' undoes what is done."
 
 
 def require_root() -> None:

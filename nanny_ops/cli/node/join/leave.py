@@ -17,7 +17,7 @@ from nanny_ops.errors import MachineError, NannyError
 from nanny_ops.machine.procedure.downgrade.record_file import SHARED_FOLDER, STATE_DIRS
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 
-GO_ON = "Remove the cause and run 'nanny-agent leave' again, which goes on from there."
+GO_ON = "Remove the cause and run 'nanny-agent leave' again; it continues where it stopped."
 REMOTE = f"if {cluster.HAS_AGENT}; then nanny-agent leave --yes; else echo It has no agent.; fi"
 #: What checks for updates keep on the node; see ``patch_scripts/apt_cache.sh``.
 APT_CACHE = Path("/var/tmp/nanny-apt-cache")  # noqa: S108  rm follows no link that somebody has put there

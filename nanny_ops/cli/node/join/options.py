@@ -17,7 +17,7 @@ def add_options(command: argparse.ArgumentParser, name: str) -> None:
     command.add_argument("--dry-run", action="store_true", help="Only show what would change.")
     if name in {"allow", "withdraw"}:
         meanings = "; ".join(f"{feature}: {meaning}" for feature, meaning in POLICY_FEATURES.items())
-        text = f"{meanings}. Own scripts give the control plane root there. "
+        text = f"{meanings}. Custom scripts give the control plane root access there. "
         text += "A folder such as /opt/app: let investigations read its files. Without any, what is allowed is listed."
         command.add_argument("features", nargs="*", type=_feature, metavar="FEATURE", help=text)
         # From the node that does this for its cluster, and changes the rights that all share.
@@ -29,7 +29,9 @@ def add_options(command: argparse.ArgumentParser, name: str) -> None:
     text = "A node that has no policy yet will run only the scripts that came with its agent."
     command.add_argument("--strict", action="store_true", help=text)
     command.add_argument("--rehearsals", action="store_true", help="Also do what 'nanny-agent allow rehearsals' does.")
-    text = "Succeed also if details stay unknown; the agent's own API token always gets only the role PVEAuditor."
+    text = (
+        "Succeed even if some details cannot be read; the agent's own API token always gets only the role PVEAuditor."
+    )
     command.add_argument("--auditor-only", action="store_true", help=text)
     text = f"Seconds to wait for the first pending updates, {WAIT} by default; 0 does not wait."
     command.add_argument("--wait", type=int, default=WAIT, metavar="SECONDS", help=text)
@@ -51,8 +53,8 @@ def _feature(text: str) -> str:
             return name
     if word in {"node", "drain", "maintenance"}:
         raise argparse.ArgumentTypeError(
-            f"'{text}' is no feature; to allow node maintenance, run '{ALLOW_MAINTENANCE}'"
+            f"'{text}' is not a feature; to allow node maintenance, run '{ALLOW_MAINTENANCE}'"
         )
     raise argparse.ArgumentTypeError(
-        f"'{text}' is no feature; choose from {', '.join(POLICY_FEATURES)}, or name a folder"
+        f"'{text}' is not a feature; choose from {', '.join(POLICY_FEATURES)}, or name a folder"
     )

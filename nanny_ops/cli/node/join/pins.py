@@ -15,5 +15,5 @@ def describe(state_dirs: Iterable[Path]) -> str:
         return f"The record of pins cannot be read ({error.strerror}). Guests that have {PIN_FILE} keep it."
     if not seen:
         return ""
-    heading = f"These versions stay pinned away; newer ones come in. To let them in too, delete {PIN_FILE} there:"
+    heading = f"apt pins still block these versions, but not newer ones. To unblock them, delete {PIN_FILE} there:"
     return "\n  ".join([heading, *(f"{target}: {pins}" for target, pins in seen.items())])

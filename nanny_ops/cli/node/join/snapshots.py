@@ -22,7 +22,9 @@ def describe(pmxcfs_root: Path, node: str) -> str:
         return f"The guests' snapshots cannot be read ({error.strerror}). Those named {snapshot.PREFIX}... stay."
     if not commands:
         return ""
-    heading = f"nanny-ops leaves {counted(len(commands), 'snapshot')} on {node}, which nothing removes any more."
+    heading = (
+        f"nanny-ops leaves {counted(len(commands), 'snapshot')} on {node}, which will not be removed automatically."
+    )
     return "\n  ".join([f"{heading} To free the space, run there:", *commands])
 
 

@@ -42,8 +42,8 @@ def must(*argv: str, more: Mapping[str, str] | None = None) -> str:
     """Run a program with ``more`` variables and return its output. Raises MachineError."""
     done = run(argv, timeout=DEADLINE, env=environment() | dict(more or {}), cwd="/")
     if done.exit_code != 0:
-        said = "It did not end in time." if done.timed_out else tail(done.stderr or done.stdout)
-        raise MachineError(f"{Path(argv[0]).name} has failed: {said}")
+        said = "It timed out." if done.timed_out else tail(done.stderr or done.stdout)
+        raise MachineError(f"{Path(argv[0]).name} failed: {said}")
     return done.stdout.decode(errors="replace")
 
 
@@ -107,7 +107,7 @@ def make(steps: Sequence[Step], advice: str) -> None:
         except (NannyError, OSError) as error:
             reason = error.message if isinstance(error, NannyError) else f"{error.filename}: {error.strerror}."
             state = f"The steps before it are done ({number} of {len(steps)})." if number else "It was the first step."
-            raise MachineError(f"This step has failed: {step.text}\n{reason}\n{state} {advice}") from error
+            raise MachineError(f"This step failed: {step.text}\n{reason}\n{state} {advice}") from error
         except KeyboardInterrupt:
             print(f"\nStopped at this step: {step.text}\n{advice}", file=sys.stderr)
             raise

@@ -14,7 +14,7 @@ from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, moment, s
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.text.plural import counted
 
-app = Noun("Who did what.")
+app = Noun("The audit log: who did what, and when.")
 COLUMNS: dict[str, Column] = {
     "nr": "seq",
     "when": ("at", moment),

@@ -19,7 +19,7 @@ app = Noun()
 
 @app.command()
 def join(
-    allow: Annotated[str, choice(ALLOWANCES, "What the node allows, if it is not to ask", "--allow")] = "",
+    allow: Annotated[str, choice(ALLOWANCES, "What the node allows; by default the join command asks", "--allow")] = "",
     cluster: Annotated[bool, typer.Option("--cluster", help="Let the command join all nodes of its cluster.")] = False,
     person: Annotated[str, typer.Option("--as", help="E-mail of an operator; writes to the local database.")] = "",
     team: Annotated[str, typer.Option("--team", help="The node's team; required if you are in several.")] = "",

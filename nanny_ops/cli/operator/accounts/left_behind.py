@@ -11,7 +11,8 @@ from nanny_ops.protocol.user import LeftBehind
 EndLeftBehind = Annotated[
     bool,
     typer.Option(
-        "--end-left-behind", help="Also revoke the agent and enrollment tokens that it made, and pause its schedules."
+        "--end-left-behind",
+        help="Also revoke the agent and enrollment tokens that the user created, and pause the user's schedules.",
     ),
 ]
 #: Each kind with what ending it means.

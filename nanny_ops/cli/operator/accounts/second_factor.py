@@ -15,7 +15,7 @@ from nanny_ops.client import Client
 from nanny_ops.errors import NannyError, RateLimited, SettingsError
 
 T = TypeVar("T")
-app = Noun("Codes of an authenticator app, beside the password.")
+app = Noun("Two-factor authentication with an authenticator app.")
 #: How often a person at a terminal is asked for a code.
 TRIES = 3
 ON_THE_MACHINE = "nanny-ops-admin user second-factor reset --email"
@@ -95,5 +95,8 @@ def with_code(send: Callable[[str], T], question: str = "Code of the app, or a r
 
 
 def _print_codes(codes: Sequence[str]) -> None:
-    typer.echo("Keep these recovery codes apart from the app; each works once, and they are not shown again.", err=True)
+    typer.echo(
+        "Store these recovery codes separately from the app. Each code works once, and they are not shown again.",
+        err=True,
+    )
     typer.echo("\n".join(codes))

@@ -64,7 +64,7 @@ def show_team(team: Named, as_json: AsJson = False, local: Local = False) -> Non
 def rename(team: Named, name: Annotated[str, typer.Argument(help="The new name.")], local: Local = False) -> None:
     """Rename a team; its id stays."""
     with teams(local=local) as calls:
-        typer.echo(f"{team} is called {calls.rename_team(team, name).name} now.")
+        typer.echo(f"{team} was renamed to {calls.rename_team(team, name).name}.")
 
 
 @app.command("remove", cls=WithDryRun)
@@ -148,5 +148,5 @@ def _only(calls: "Client | LocalTeams") -> str:
         return named
     names = [team.name for team in calls.teams(500)]
     if len(names) != 1:
-        raise ValidationFailed(f"Say which team: {', '.join(names) or 'you are in none'}.")
+        raise ValidationFailed(f"Specify the team: {', '.join(names) or 'you are in none'}.")
     return names[0]

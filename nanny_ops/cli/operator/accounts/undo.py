@@ -16,13 +16,16 @@ MAX_LISTED = 200
 
 @app.command()
 def undo(
-    copy: Annotated[str, typer.Argument(metavar="[COPY]", help="Its id; without one the copies are listed.")] = "",
+    copy: Annotated[
+        str, typer.Argument(metavar="[COPY]", help="ID of the saved copy; omit it to list all copies.")
+    ] = "",
     as_json: AsJson = False,
     local: Local = False,
 ) -> None:
-    """Bring back what a command has removed or replaced.
+    """Restore an object that a command removed or replaced.
 
-    A schedule, window, notification, suspect, team key or account is kept for 30 days; the command prints its id.
+    A schedule, window, notification, automatic hold, team key or account is kept for 30 days.
+    The command that removed or replaced the object printed the ID of the copy.
     """
     with accounts(local=local) as calls:
         if not copy:

@@ -27,7 +27,7 @@ COLUMNS: dict[str, Column] = {"email": "email", "role": "role", "disabled": "dis
 ROLES = get_args(Role)
 Email = Annotated[str, typer.Option("--email", help="E-mail address, which is the name to sign in with.")]
 Name = Annotated[str, typer.Option("--name", help="Display name.")]
-Team = Annotated[str, typer.Option("--team", help="Team in which the role counts, by name or id.")]
+Team = Annotated[str, typer.Option("--team", help="Team to which the role applies, by name or id.")]
 FromStdin = Annotated[
     bool, typer.Option("--password-stdin", help="Read the password from the first line of standard input.")
 ]
@@ -128,14 +128,14 @@ def end_left(
     user: Annotated[str, typer.Argument(metavar="USER", help="E-mail address, or the id of a removed account.")],
     local: Local = False,
 ) -> None:
-    """Revoke the agent and enrollment tokens and pause the schedules of somebody who is no operator any more."""
+    """Revoke the agent and enrollment tokens and pause the schedules of a former operator."""
     if "@" not in user and not re.fullmatch(r"user-[0-9a-f-]{36}", user):
         raise ValidationFailed("Give an e-mail address, or the whole id that 'nanny-ops user remove' has printed.")
     with accounts(local=local) as calls:
         ended = calls.end_left_behind(calls.user(user).id if "@" in user else user)
     left_behind.report(ended)
     if not ended:
-        typer.echo(f"{user} has left nothing behind; what an enabled operator has made does not count.")
+        typer.echo(f"{user} left no tokens or schedules behind. Those of an enabled operator are not affected.")
 
 
 def accounts(*, local: bool) -> "Client | LocalUsers":
@@ -166,7 +166,7 @@ def _password(*, from_stdin: bool) -> str:
 def _current(*, from_stdin: bool) -> str:
     if from_stdin:
         return text_input.next_line()
-    return prompt.ask("Present password", "--password-stdin", hidden=True)
+    return prompt.ask("Current password", "--password-stdin", hidden=True)
 
 
 def _row(user: User) -> dict[str, Any]:

@@ -120,7 +120,7 @@ def describe_pause(agent: Mapping[str, Any]) -> str:
     resting = agent.get("resting")
     if not resting:
         return ""
-    until = "until a trial order succeeds" if resting["trial"] else f"until {moment(resting['until'])} UTC"
+    until = "until a trial task succeeds" if resting["trial"] else f"until {moment(resting['until'])} UTC"
     return (
         f"{until}, after {counted(resting['failures'], 'failure')} in a row, the last {resting['reason']}; "
         f"'nanny-ops agent resume {agent['hostname']}' ends that"
@@ -137,10 +137,10 @@ def revoke(agent: Name) -> None:
 
 @app.command("confirm")
 def confirm(agent: Name) -> None:
-    """Accept an agent that waits: a new node of a cluster, or one whose clone is stopped."""
+    """Confirm a waiting agent: that of a new cluster node, or an agent whose duplicate was stopped."""
     with connect() as client:
         confirmed = client.confirm_agent(find_agent(client, agent)["agent_id"])
-    typer.echo(plain(f"{confirmed['hostname']} ({confirmed['agent_id']}) gets orders."))
+    typer.echo(plain(f"{confirmed['hostname']} ({confirmed['agent_id']}) is confirmed, and now receives tasks."))
 
 
 @app.command("move")
@@ -168,7 +168,9 @@ def update(
     release: Annotated[
         str, typer.Option(help="The release's id; by default the one added last.", callback=prefix_callback("releases"))
     ] = "",
-    force: Annotated[bool, typer.Option("--force", help="Install a release that has failed there before.")] = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="Install the release even if it failed on that agent before.")
+    ] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Wait for completion; exit code 1 if one fails.")] = False,
     as_json: AsJson = False,
 ) -> None:
@@ -181,7 +183,7 @@ def resume(agent: Name) -> None:
     """Resume batches on a node that was paused after repeated failures."""
     with connect() as client:
         resumed = client.resume_agent(find_agent(client, agent)["agent_id"])
-    typer.echo(f"{resumed['hostname']} ({resumed['agent_id']}) goes on.")
+    typer.echo(f"{resumed['hostname']} ({resumed['agent_id']}) is resumed.")
 
 
 def state(agent: Mapping[str, Any]) -> str:

@@ -34,7 +34,7 @@ PIPE_CAP = 4 * 1024 * 1024
 InThread = Annotated[str, typer.Option("--thread", metavar="THREAD", help="Continue this conversation.")]
 Continue = Annotated[bool, typer.Option("--continue", "-c", help="Continue the latest conversation.")]
 ThreadId = Annotated[str, typer.Argument(metavar="THREAD", help="Title, id or unique id prefix.")]
-RunId = Annotated[str, typer.Argument(metavar="RUN", help="The run that has proposed the actions.")]
+RunId = Annotated[str, typer.Argument(metavar="RUN", help="ID of the answer that proposed the actions.")]
 Steps = Annotated[list[str] | None, typer.Argument(metavar="STEP...", help="Only these steps of the plan.")]
 Reason = Annotated[str, typer.Option(help="Reason, recorded in the audit log.")]
 COLUMNS: dict[str, Column] = {

@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.table import AsJson, Column, show
 from nanny_ops.errors import NotFound, SettingsError
 
-app = Noun("Prices and shapes for cost estimates.")
+app = Noun("Prices and guest sizes for cost estimates.")
 
 
 def _pairs(values: dict[str, Any]) -> str:

@@ -29,7 +29,9 @@ COLUMNS: dict[str, Column] = {
     "entries": "entries",
     "source": "source",
 }
-Force = Annotated[bool, typer.Option("--force", help="Also take a feed that is older or much smaller than before.")]
+Force = Annotated[
+    bool, typer.Option("--force", help="Accept a feed even if it is older or much smaller than the stored one.")
+]
 
 
 def list_feeds(as_json: AsJson = False) -> None:

@@ -15,7 +15,7 @@ from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.finding import TOPICS, Finding, FindingState
 
-app = Noun("Missing backups, full storages and other things that the control plane notices by itself.")
+app = Noun("Problems that nanny-ops detected, such as missing backups and full storages.")
 COLUMNS: dict[str, Column] = {
     "kind": "kind",
     "name": "name",
@@ -51,9 +51,9 @@ def list_findings(
 @app.command("mute")
 def mute(
     which: Which,
-    reason: Annotated[str, typer.Option(help="Why it is all right.")] = "",
+    reason: Annotated[str, typer.Option(help="Why the finding is acceptable.")] = "",
     days: Annotated[
-        int | None, duration("Only for so long; by default for good.", "--for", unit="d", low=1, high=3650)
+        int | None, duration("How long to mute; by default permanently.", "--for", unit="d", low=1, high=3650)
     ] = None,
     as_json: AsJson = False,
 ) -> None:
@@ -65,7 +65,7 @@ def mute(
 
 @app.command("unmute")
 def unmute(which: Which, as_json: AsJson = False) -> None:
-    """End the mute of findings."""
+    """Unmute findings."""
     with connect() as client:
         muted = [item for item in client.findings(EVERY, state="all") if item.muted_at]
         _show([client.unmute_finding(item.id) for item in _pick(muted, which, "muted")], as_json=as_json)
@@ -83,7 +83,7 @@ def _pick(findings: Sequence[Finding], words: Sequence[str], state: str) -> list
     found = [item for item in found if not names or names & _names_of(item)]
     for word in words:
         if not any(item.kind == kinds.get(word) or word.lower() in _names_of(item) for item in found):
-            raise NotFound(f"No {state} finding fits '{word}'; see 'nanny-ops finding list --state {state}'.")
+            raise NotFound(f"No {state} finding matches '{word}'; see 'nanny-ops finding list --state {state}'.")
     return found
 
 

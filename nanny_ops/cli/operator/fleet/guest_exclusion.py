@@ -21,18 +21,19 @@ Guests = Annotated[list[str], typer.Argument(metavar="GUEST", help="Names or num
 
 def exclude(
     names: Guests,
-    reason: Annotated[str, typer.Option(help="Why; shown with the guest.")] = "",
+    reason: Annotated[str, typer.Option(help="Reason, shown with the guest.")] = "",
     until: Annotated[
-        str, typer.Option("--until", "--expires-at", metavar="DATE", help="The end, such as 2027-01-07 (00:00 UTC).")
+        str, typer.Option("--until", "--expires-at", metavar="DATE", help="End date, such as 2027-01-07 (00:00 UTC).")
     ] = "",
     lifetime: Annotated[
         int, duration("How long; 0 for no end.", "--for", "--expires-in", "--days", plain="d", high=100 * 366 * 86_400)
     ] = 0,
     as_json: AsJson = False,
 ) -> None:
-    """Leave guests alone: no schedule patches them.
+    """Exclude guests from patching.
 
-    Neither does a rollout or a batch, also one that has started. The tag no-patch in Proxmox VE does the same.
+    Schedules, rollouts and batches skip an excluded guest, even if they have already started.
+    The tag no-patch in Proxmox VE has the same effect.
     """
     if lifetime and until:
         raise SettingsError("Give one of --until and --for.")

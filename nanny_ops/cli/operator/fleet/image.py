@@ -36,15 +36,15 @@ def list_images(
     as_json: AsJson = False,
     limit: Limit = 1000,
 ) -> None:
-    """List the images that run in guests by their last checks, those with updates first."""
+    """List the images that the last update check found in each guest, those with updates first."""
     with connect() as client:
         guest_id = str(pick(client.inventory("guests", ALL), guest, GUEST_NAMES, "guest")["id"]) if guest else ""
         found = client.images(limit, guest_id=guest_id, state=state)
     show([asdict(row) | ({} if as_json else _in_words(row)) for row in found], COLUMNS, as_json=as_json, piped=PIPED)
     if not (as_json or found or state):
-        warn("Only a check of a guest finds its containers; 'nanny-ops patch GUEST --dry-run' checks one now.")
+        warn("Containers are found by a guest's update check; 'nanny-ops patch GUEST --dry-run' runs one now.")
     if not as_json and any(row.state == "unchecked" for row in found):
-        warn("No registry was asked for the unchecked images. An admin switches that on with 'nanny-ops image enable'.")
+        warn("Some images were not checked. An admin enables registry queries with 'nanny-ops image enable'.")
     if not (as_json or is_piped()) and any(row.why == "docker_run" for row in found):
         warn("For containers of docker run, see 'Move from docker run to Compose' in docs/applications.md.")
 
@@ -61,17 +61,17 @@ def _in_words(row: ImageRow) -> dict[str, str]:
 
 @app.command()
 def enable() -> None:
-    """Let the control plane ask registries for newer images, now and every six hours."""
+    """Let the control plane query registries for newer images, now and every six hours."""
     with connect() as client:
         is_on = {"name": "image_checks", "value": "on"}.items()
         if not any(is_on <= row.items() for row in client.rows("/api/settings")):  # the configuration may say so
             client.switch_image_checks(on=True)
-    typer.echo("Registries are asked for newer images; 'nanny-ops image list' shows their answers.")
+    typer.echo("Registries are queried for newer images; 'nanny-ops image list' shows the results.")
 
 
 @app.command()
 def disable() -> None:
-    """Stop asking registries, from the control plane and from guests."""
+    """Stop querying registries, from the control plane and from guests."""
     with connect() as client:
         client.switch_image_checks(on=False)
-    typer.echo("Registries are no longer asked for newer images.")
+    typer.echo("Registries are no longer queried for newer images.")

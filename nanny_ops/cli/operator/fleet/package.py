@@ -49,7 +49,7 @@ def find(
         if found.unknown > len(found.unknown_names):
             names += " and others"
         unknown = f"The packages of {counted(found.unknown, 'target')} are unknown: {names}."
-        warn(f"{unknown} A check by a current agent reports them: 'nanny-ops patch NAME --dry-run'.")
+        warn(f"{unknown} An update check by a current agent reports them: 'nanny-ops patch NAME --dry-run'.")
 
 
 def _summary(name: str, found: InstalledSearch) -> str:

@@ -1,4 +1,4 @@
-"""``nanny-ops cluster|node|guest|storage|task``: what agents have reported of Proxmox VE."""
+"""``nanny-ops cluster|node|guest|storage``, and ``task list``: what agents have reported of Proxmox VE."""
 
 import json
 from collections.abc import Mapping
@@ -15,7 +15,6 @@ from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.list_follower import Every, Watched, follow
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, pick, to_vmid
-from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, moment, show
 from nanny_ops.client import Client
 from nanny_ops.client.fleet import InventoryNoun
@@ -45,7 +44,6 @@ cluster = Noun("Proxmox VE clusters.")
 node = Noun("Proxmox VE nodes.", cls=NodeGroup)
 guest = Noun("Containers and virtual machines.")
 storage = Noun("Storages of each node.")
-task = Noun("Failed tasks of Proxmox VE.")
 #: The keys that identify objects; an id takes precedence over a name that looks like one.
 CLUSTER_NAMES = ("id", "cluster_id", "cluster_name")
 NODE_NAMES = ("id", "name")
@@ -111,7 +109,7 @@ TASKS: dict[str, Column] = {
 InCluster = Annotated[str, typer.Option("--cluster", help="Only in this cluster: id or name.")]
 OnNode = Annotated[str, typer.Option("--node", help="Only on this node.")]
 Named = Annotated[str, typer.Option("--name", help="Only names that contain this text.")]
-Fact = Annotated[str, choice(get_args(FactState), "Only with a section in this state", "--fact")]
+Fact = Annotated[str, choice(get_args(FactState), "Only with reported data in this state", "--fact")]
 Gone = Annotated[bool, typer.Option("--gone", help="List removed ones instead.")]
 History = Annotated[str, choice(("raw", "5min", "1h", "1d"), "Show usage over time, at this resolution", "--history")]
 Since = Annotated[str, typer.Option("--since", help="With --history: start time, ISO 8601.")]
@@ -244,7 +242,6 @@ def show_storage(
     _show("storages", name, NODE_NAMES, as_json=as_json, history=(history, since, until), filters=filters)
 
 
-@task.command("list")
 def list_tasks(
     in_cluster: InCluster = "",
     on_node: OnNode = "",
@@ -255,22 +252,12 @@ def list_tasks(
     watch: Watched = False,
     every: Every = 5.0,
 ) -> None:
-    """List tasks that failed, newest first."""
+    """List the failed Proxmox VE tasks, newest first."""
     if about:
         with connect() as client, suppress(NotFound):  # a task may also be about a storage or a service
             about = to_vmid(client, about)
     filters = {"cluster": in_cluster, "node": on_node, "kind": kind, "about": about}
     _list("tasks", TASKS, filters, as_json=as_json, limit=limit, watch=watch, every=every)
-
-
-@task.command("show")
-def show_task(
-    name: Annotated[str, id_argument("TASK", "proxmox/tasks", text="UPID, id or unique id prefix.")],
-    as_json: AsJson = False,
-) -> None:
-    """Show a task that failed."""
-    with connect() as client:
-        show_detail(client.inventory_item("tasks", name), as_json=as_json)
 
 
 def _with_status(row: Mapping[str, Any]) -> dict[str, Any]:

@@ -25,7 +25,7 @@ from nanny_ops.protocol.prune import Prune, Pruning
 from nanny_ops.protocol.rollback import RollbackPreview
 from nanny_ops.protocol.snapshot import PREFIX, SnapshotKind, SnapshotRow, SnapshotState
 
-app = Noun("Snapshots and backups made by orders.")
+app = Noun("Snapshots and backups taken by nanny-ops.")
 COLUMNS: dict[str, Column] = {
     "snapshot": "name",
     "guest": "who",
@@ -74,7 +74,7 @@ def list_snapshots(
 def show_snapshot(
     snapshot: Annotated[str, typer.Argument(metavar="SNAPSHOT", help="Id or name.")], as_json: AsJson = False
 ) -> None:
-    """Show a snapshot: its order, whether it exists, and when that was last checked."""
+    """Show a snapshot: its task, whether it exists, and when that was last checked."""
     with connect() as client:
         found = client.snapshot(snapshot if UUID.fullmatch(snapshot.lower()) else _named(client, snapshot))
     show_one(asdict(found) if as_json else summary(found), as_json=as_json)
@@ -93,7 +93,7 @@ def roll_back(
     ] = True,
     as_json: AsJson = False,
 ) -> None:
-    """Roll a guest back to a snapshot of nanny-ops; all that it has written since is lost."""
+    """Roll a guest back to a snapshot of nanny-ops; all data written since the snapshot is lost."""
     with connect() as client:
         snapshot_id = _to_roll_back(client, snapshot)
         preview = client.preview_rollback(snapshot_id)
@@ -106,7 +106,7 @@ def roll_back(
         if dry_run:
             return
         if not (yes or prompt.confirm(f"Roll guest {preview.vmid} back?")):
-            typer.echo("Nothing was ordered.", err=True)
+            typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
         placed = client.roll_back(snapshot_id, key=str(uuid.uuid4()))
         if watch:
@@ -123,7 +123,9 @@ def prune(
     agent: InAgent = "",
     cluster: InCluster = "",
     older_than: Annotated[int | None, duration("Remove all older than this.", "--older-than", unit="h")] = None,
-    keep: Annotated[int | None, typer.Option(min=0, help="Remove all but a guest's newest N, however young.")] = None,
+    keep: Annotated[
+        int | None, typer.Option(min=0, help="Keep only the newest N of each guest, regardless of age.")
+    ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only list what would be removed.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless all are removed.")] = False,
     as_json: AsJson = False,
@@ -133,7 +135,7 @@ def prune(
     With both limits, a snapshot is removed if it exceeds either.
     """
     if dry_run and watch:
-        raise SettingsError("With --dry-run nothing is ordered that could be watched.")
+        raise SettingsError("--dry-run starts no task, so it cannot be combined with --watch.")
     with connect() as client:
         body: dict[str, Any] = {"older_than_hours": older_than, "keep": keep, "dry": dry_run}
         where = _where(client, guest, agent, cluster)
@@ -170,7 +172,7 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
         "why": row.why,
         "made": f"{moment(row.made_at)} UTC" if row.made_at else None,
         "before": row.operation_id,
-        "rollback possible": "yes, its order has not ended" if row.in_use else None,
+        "rollback possible": "yes, its task has not ended" if row.in_use else None,
         "task": row.upid,
         "expires": f"{moment(row.expires_at)} UTC" if row.expires_at else None,
         "removed by": row.removed_by,
@@ -236,7 +238,7 @@ def _to_roll_back(client: Client, name: str) -> str:
     for row in client.snapshots(500, guest_id=guest_id, kind="snapshot"):
         if row.operation_id and row.there is not False:
             return row.id
-    raise NotFound(f"Guest {name} has no snapshot that nanny-ops made; roll back to others in Proxmox VE.")
+    raise NotFound(f"Guest {name} has no snapshot taken by nanny-ops. Use Proxmox VE for other snapshots.")
 
 
 def _describe_rollback(preview: RollbackPreview) -> list[str]:

@@ -86,7 +86,7 @@ def _show_running(found: FleetOverview) -> None:
         print_lines([f"{task.title}: {task.progress}"], indent=2)
         print_lines([task.reason], indent=len(NOTE_INDENT))
     if others := found.running_count - len(found.running):
-        typer.echo(f"and {counted(others, 'more task')}; 'nanny-ops order list' shows all tasks")
+        typer.echo(f"and {counted(others, 'more task')}; 'nanny-ops task history' shows all tasks")
     typer.echo()
 
 

@@ -19,6 +19,7 @@ from nanny_ops.cli.terminal.table import (
     Note,
     age,
     flag,
+    for_people,
     is_piped,
     is_wide,
     is_window,
@@ -69,7 +70,7 @@ def list_updates(
     as_json: AsJson = False,
     limit: Limit = 1000,
 ) -> None:
-    """List pending updates of hosts and guests, most first; what was never checked is unknown."""
+    """List pending updates of hosts and guests, most updates first; 'unknown' means never scanned."""
     filters = {"state": state, "support": support}
     filters |= {name: "true" for name, wanted in (("security", security), ("restart", restart)) if wanted}
     with connect() as client:
@@ -95,7 +96,7 @@ def list_updates(
 def waiting(kept: Mapping[str, Any] | None) -> str:
     """Format a guest's pending updates: ``12 (3 security)``, ``none``, or ``?`` if unknown."""
     if kept and kept.get("kept_by") and not is_piped():
-        return f"{kept['pending']}, left alone" if kept.get("pending") else "left alone"
+        return f"{kept['pending']}, {for_people('left alone')}" if kept.get("pending") else for_people("left alone")
     if not kept or kept["state"] == "unknown":
         return "?"
     security = f" ({_security(kept)} security)" if kept["security"] else ""

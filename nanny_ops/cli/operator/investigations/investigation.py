@@ -129,11 +129,11 @@ def approve(
     ] = False,
     yes: Yes = False,
     watch: Annotated[
-        bool, typer.Option("--watch", help="Follow the check and the order; exit code 1 if one fails.")
+        bool, typer.Option("--watch", help="Follow the verification and the task; exit code 1 if one fails.")
     ] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Run a proposed action if a new check of the target confirms it."""
+    """Run a proposed action, after verifying that the problem still exists."""
     with connect() as client:
         found = client.investigation(investigation)
         if number > len(found.actions):

@@ -32,7 +32,7 @@ def action_line(action: ProposedAction) -> str:
     state = {
         "proposed": f"proposed by {action.rule}",
         "checking": f"approved; it runs if {action.check_id} confirms it",
-        "ordered": f"ordered as {action.order_id}",
+        "ordered": f"started as {action.order_id}",
         "dropped": f"dropped. {action.reason}",
     }.get(action.state, action.state)
     return plain(f"{action.number}. {effect(action)}: {state}")

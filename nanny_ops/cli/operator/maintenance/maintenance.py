@@ -66,7 +66,8 @@ class RawOptions(patch_run.RawOptions):
         str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)
     ] = "15m"
     max_wait: Annotated[
-        str, typer.Option(help="Time to wait for a gate.", metavar="DURATION", rich_help_panel=PANEL)
+        str,
+        typer.Option(help="Time to wait for a safety check (gate) to pass.", metavar="DURATION", rich_help_panel=PANEL),
     ] = "15m"
     until: Annotated[str, typer.Option(help="Time by which it must end (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
 
@@ -98,7 +99,7 @@ def run(
 @app.command("plan")
 @with_options
 def plan(nodes: Nodes, **given: Any) -> None:
-    """Show updates, gates and where each guest would go."""
+    """Show updates, safety checks, and where each guest would be migrated."""
     run(nodes, **given)
 
 
@@ -116,7 +117,7 @@ def list_maintenances(as_json: AsJson = False, limit: Limit = 50) -> None:
 
 @app.command("show")
 def show_maintenance(maintenance: Key, watch: Watch = False, as_json: AsJson = False) -> None:
-    """Show the steps, gates and guests of a maintenance."""
+    """Show the steps, safety checks and guests of a maintenance."""
     with connect() as client:
         if watch:
             maintenance_view.follow(client, maintenance, as_json=as_json)
@@ -132,14 +133,16 @@ def pause(maintenance: Key, as_json: AsJson = False) -> None:
 
 @app.command("resume")
 def resume(maintenance: Key, watch: Watch = False, as_json: AsJson = False) -> None:
-    """Check the gates again and continue."""
+    """Repeat the safety checks and continue."""
     _act(maintenance, "resume", watch=watch, as_json=as_json)
 
 
 @app.command("abort")
 def abort(
     maintenance: Key,
-    force: Annotated[bool, typer.Option("--force", help="Undo nothing, for a node that does not come back.")] = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="Do not undo any step; for a node that stays offline.")
+    ] = False,
     watch: Watch = False,
     as_json: AsJson = False,
 ) -> None:

@@ -7,7 +7,7 @@ import typer
 PANEL = "Draining"
 Parallel = Annotated[int, typer.Option(min=1, max=16, help="Concurrent migrations.", rich_help_panel=PANEL)]
 RestartContainers = Annotated[
-    bool, typer.Option("--restart-containers", help="Move containers by a restart.", rich_help_panel=PANEL)
+    bool, typer.Option("--restart-containers", help="Migrate containers in restart mode.", rich_help_panel=PANEL)
 ]
 WithLocalDisks = Annotated[
     bool, typer.Option("--with-local-disks", help="Copy disks on local storage.", rich_help_panel=PANEL)
@@ -16,7 +16,7 @@ RemoveSnapshots = Annotated[
     bool,
     typer.Option(
         "--remove-snapshots/--no-remove-snapshots",
-        help="Remove a patch's snapshot that keeps a working guest from moving.",
+        help="Remove patch snapshots that block the migration of a healthy guest.",
         show_default=False,
         rich_help_panel=PANEL,
     ),

@@ -89,7 +89,7 @@ def follow(client: Client, key: str, *, as_json: bool, wanted: str = "completed"
             if as_json and found != shown and not _is_plan(found):
                 print(json.dumps(asdict(shown := found)), flush=True)
     except KeyboardInterrupt:
-        typer.echo(f"It keeps running; 'nanny-ops node patch abort {key}' ends it.", err=True)
+        typer.echo(f"The maintenance keeps running; 'nanny-ops node patch abort {key}' ends it.", err=True)
         raise typer.Exit(INTERRUPTED) from None
     if as_json:
         print(json.dumps(asdict(found)))

@@ -17,7 +17,7 @@ from nanny_ops.protocol.logic.mail_account import MailAccount
 from nanny_ops.protocol.notification import HEARTBEAT, NotificationRule, NotificationTarget
 from nanny_ops.protocol.text import text_file
 
-app = Noun("Send the report and failures by mail, push, chat or webhook; call a heartbeat.")
+app = Noun("Send reports and alerts by e-mail, push, chat or webhook; send a heartbeat.")
 #: The rule ``report`` has the name ``digest`` in the API.
 RULES = {"report": "digest", **{rule: rule for rule in get_args(NotificationRule)}}
 MAIL_RULES = ["digest", "failures"]
@@ -128,7 +128,7 @@ def change(
     rules: Rules = None,
     events: Events = None,
     secret_file: SecretFile = None,
-    enabled: Annotated[bool | None, typer.Option("--enable/--disable", help="A disabled target misses events.")] = None,
+    enabled: Annotated[bool | None, typer.Option("--enable/--disable", help="A disabled target gets nothing.")] = None,
     as_json: AsJson = False,
 ) -> None:
     """Change the given settings; --mail replaces the whole mail account."""

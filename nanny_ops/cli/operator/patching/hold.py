@@ -169,7 +169,7 @@ def _how_to_release(holds: list[PackageException]) -> str:
     return "'nanny-ops hold remove PACKAGE' releases one."
 
 
-app = Noun("Hold packages back.", cls=HoldGroup)
+app = Noun("Hold packages at their installed version.", cls=HoldGroup)
 COLUMNS: dict[str, Column] = {
     "package": "label",
     "held for": "where",
@@ -205,7 +205,7 @@ Where = Annotated[
 @app.command("add")
 def add(
     package: Annotated[str, typer.Argument(help="A package, application or image, or a pattern such as 'php*'.")],
-    reason: Annotated[str, typer.Option(help="Reason, shown with every order and result.")],
+    reason: Annotated[str, typer.Option(help="Reason, shown with every task and result.")],
     tag: Annotated[str, typer.Option(help="Only on guests and agents with this tag.")] = "",
     agent: Annotated[str, typer.Option("--agent", "--host", help="Only on this agent's host, not its guests.")] = "",
     guest: Annotated[str, typer.Option("--guest", "--vmid", help="Only on this guest: its number or name.")] = "",
@@ -216,7 +216,7 @@ def add(
     expires_at: Annotated[str, typer.Option(help="Expiry time (UTC, ISO 8601).")] = "",
     as_json: AsJson = False,
 ) -> None:
-    """Hold a package in all orders that have not started; by default for the whole team."""
+    """Hold a package at its installed version; by default for the whole team. Running tasks are not affected."""
     if sum(map(bool, (tag, agent, guest))) > 1:
         raise SettingsError("Give one of --tag, --agent and --guest.")
     if lifetime and expires_at:
@@ -237,7 +237,7 @@ def add(
         for hold in longer:
             still = f"After that, another hold of {hold.package} still keeps it ({hold.reason})"
             typer.echo(printable(f"{still}; to release that, run: nanny-ops hold remove {hold.id}"), err=True)
-        print_affected_orders(created, "leaves")
+        print_affected_orders(created, "skips")
         if created.hint:
             print(created.hint, file=sys.stderr)
 
@@ -246,12 +246,12 @@ def add(
 def list_exceptions(
     every: Annotated[bool, typer.Option("--all", help="Include ended holds.")] = False,
     suspects: Annotated[
-        bool, typer.Option("--suspects", help="With --json, include the suspects, as the table does.")
+        bool, typer.Option("--suspects", help="With --json, include automatic holds, as the table does.")
     ] = False,
     as_json: AsJson = False,
     limit: Limit = 500,
 ) -> None:
-    """List your holds, and the suspects that are held back."""
+    """List your holds, and the automatic holds of suspected updates."""
     with connect() as client:
         # A program that lists the holds and removes each has never released a suspect.
         wanted = "true" if suspects or not as_json else ""
@@ -266,7 +266,7 @@ def list_exceptions(
 
 @app.command()
 def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
-    """List the versions that are suspected of a rollback, and not held yet."""
+    """List the versions that may have caused a rollback and are not held yet."""
     with connect() as client:
         # A program that adds each proposed hold also gets those that are held as suspects.
         found = client.proposed_holds(limit, suspects="" if as_json else "false")
@@ -283,7 +283,7 @@ def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -
 
 @app.command("remove")
 def remove(exception: Keys, where: Where = "") -> None:
-    """Release a hold, also a suspect; running orders keep it."""
+    """Release a manual or automatic hold; running tasks are not affected."""
     with connect() as client:
         before = client.exceptions(short_id.MAX_SEARCHED, active="true")
         named = list(dict.fromkeys(tuple(_hold_ids(client, typed, where)) for typed in exception))
@@ -307,15 +307,15 @@ def _print_release(
         if ended.hint:
             typer.echo(printable(ended.hint), err=True)
         elif ended.pinned or ended.unpinned_on:  # a control plane before 0.9.0
-            typer.echo("Its pin in apt goes with the next patch.", err=True)
+            typer.echo("The next patch removes its apt pin.", err=True)
     else:
-        typer.echo(printable(f"{ended.package} is no longer held back for {_row(ended)['where']}."))
+        typer.echo(printable(f"{ended.package} is no longer held for {_row(ended)['where']}."))
         if ended.id not in {hold.id for hold in before}:
-            typer.echo("That hold had ended before, so nothing was released; see 'nanny-ops hold list'.", err=True)
+            typer.echo("That hold had already ended, so nothing was released; see 'nanny-ops hold list'.", err=True)
     if twins:
         reasons = "; ".join(hold.reason for hold in (*twins, ended))
         typer.echo(printable(f"It had {len(twins) + 1} holds there: {reasons}"), err=True)
-    print_affected_orders(ended, "no longer leaves")
+    print_affected_orders(ended, "no longer skips")
     for hold in others:
         still = f"{hold.label} is still held for {hold.applies_to} by {hold.held_by}"
         typer.echo(
@@ -326,10 +326,10 @@ def _print_release(
 def print_affected_orders(changed: PackageException, effect: str) -> None:
     """Print to stderr which orders a change affects: waiting ones, but not those that have started."""
     if changed.reaches:
-        number = "1 order that waits" if changed.reaches == 1 else f"each of {changed.reaches} orders that wait"
-        print(f"It counts at once: {number} {effect} {changed.package}.", file=sys.stderr)
+        number = "1 waiting task" if changed.reaches == 1 else f"each of {changed.reaches} waiting tasks"
+        print(f"The change applies immediately: {number} {effect} {changed.package}.", file=sys.stderr)
     for order in changed.unreached:
-        label = "an apply" if order.mode == "apply" else "a dry run"
+        label = "a patch" if order.mode == "apply" else "a dry run"
         print(f"Too late for {order.operation_id}, {label} on {order.target} that is already running.", file=sys.stderr)
 
 

@@ -1,4 +1,4 @@
-"""``nanny-ops order``: orders of every kind."""
+"""The commands for tasks of every kind, as ``nanny-ops order``; ``nanny-ops task`` offers them too."""
 
 import json
 import uuid
@@ -44,7 +44,7 @@ from nanny_ops.protocol.text.clock import now, parse_stamp
 from nanny_ops.protocol.update import Update
 from nanny_ops.protocol.watch import END
 
-app = Noun("Orders of every kind: patches, reboots and others.")
+app = Noun("Former name of 'task'; 'order list' is 'task history'.")
 COLUMNS: dict[str, Column] = {
     "order": "id",
     "target": "where",
@@ -56,7 +56,7 @@ COLUMNS: dict[str, Column] = {
 PIPED = in_order(COLUMNS, "order", "target", "host", "state", "result", "when")
 #: ``nanny-ops snapshot prune`` places prunes, many with one request, and a maintenance places drains.
 PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
-OrderId = Annotated[str, id_argument("ORDER", "orders")]
+OrderId = Annotated[str, id_argument("TASK", "orders")]
 
 
 @app.command("run")
@@ -69,10 +69,10 @@ def run(
     fields: Annotated[
         list[str], typer.Option("--set", metavar="FIELD=VALUE", help="A field of the request; repeatable.")
     ] = [],  # noqa: B006
-    watch: Annotated[bool, typer.Option("--watch", help="Follow the order; exit code 1 unless it succeeds.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow the task; exit code 1 unless it succeeds.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Place an order for one host or guest."""
+    """Start a task on one host or guest."""
     given = repetition.to_fields("--set", map(read_field, fields))
     for name, argument in {"kind": "KIND", "agent_id": "HOST", **({"vmid": "--guest"} if guest else {})}.items():
         if name in given:
@@ -99,16 +99,16 @@ def list_orders(
     kind: Annotated[str, choice(get_args(AnyKind), "Only this kind", "--kind")] = "",
     agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     batch: Annotated[
-        str, typer.Option(help="Only those placed with this batch.", callback=prefix_callback("patch-batches"))
+        str, typer.Option(help="Only the tasks of this batch.", callback=prefix_callback("patch-batches"))
     ] = "",
     status: OrderStatus = "",
     outcome: Annotated[
-        str, choice(ALL_OUTCOMES, "Only with this outcome, as in docs/reference/outcomes.md", "--outcome")
+        str, choice(ALL_OUTCOMES, "Only with this result, as in docs/reference/outcomes.md", "--outcome")
     ] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
 ) -> None:
-    """List orders of every kind, newest first."""
+    """List the tasks of nanny-ops, such as patches and reboots, newest first."""
     with connect() as client:
         filters = {"kind": kind, "parent_id": batch, "status": status, "outcome": outcome}
         filters["agent_id"] = find_agent(client, agent)["agent_id"] if agent else ""
@@ -117,7 +117,7 @@ def list_orders(
 
 @app.command("show")
 def show_order(order: OrderId, as_json: AsJson = False) -> None:
-    """Show one order of any kind."""
+    """Show a task of nanny-ops."""
     with connect() as client:
         found = client.order(order)
         row = asdict(found) if as_json else summary(found, Places(client, [found.target]))
@@ -126,14 +126,14 @@ def show_order(order: OrderId, as_json: AsJson = False) -> None:
 
 @app.command("cancel")
 def cancel(order: OrderId, as_json: AsJson = False) -> None:
-    """Cancel an order of any kind."""
+    """Cancel a task of nanny-ops."""
     with connect() as client:
         show_status(client.cancel_order(order), as_json=as_json)
 
 
 @app.command("watch")
 def watch_order(order: OrderId, as_json: AsJson = False) -> None:
-    """Follow an order of any kind to its end; exit code 1 unless it succeeds."""
+    """Follow a task of nanny-ops until it ends; exit code 1 unless it succeeds."""
     with connect() as client:
         found = client.order(order)
         warn(*found.warnings)
@@ -224,7 +224,7 @@ def watch_to_end(client: Client, order: Order, *, as_json: bool, done: str = "")
 
     With ``done``, which is the line for a success, its changes of status are not shown.
     """
-    follow_order(client, order, "order", "orders", as_json=as_json, with_output=not done)
+    follow_order(client, order, "task", "orders", as_json=as_json, with_output=not done)
     _show_end(client.order(order.id), done, as_json=as_json)
 
 

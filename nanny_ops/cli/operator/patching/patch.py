@@ -41,7 +41,7 @@ COLUMNS: dict[str, Column] = {
     "batch": Extra("batch_id"),
     "reason": Extra("reason"),
 }
-Order = Annotated[str, id_argument("ORDER", "patches")]
+Order = Annotated[str, id_argument("TASK", "patches")]
 
 
 def _newest_of_guest(typed: str) -> str:
@@ -55,14 +55,14 @@ def _newest_of_guest(typed: str) -> str:
                 for mode in ("apply", ""):
                     if found := client.patches(1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode=mode):
                         return found[0].id
-                raise NotFound(f"{guest['name']} has no patch order on its node; 'nanny-ops patch list' shows all.")
+                raise NotFound(f"{guest['name']} has no patch task on its node; 'nanny-ops patch list' shows all.")
     return str(prefix_callback("patches")(typed))
 
 
 OrderOrGuest = Annotated[
     str,
     typer.Argument(
-        metavar="ORDER", help="Id or unique id prefix; or a guest, for its last patch.", callback=_newest_of_guest
+        metavar="TASK", help="Id or unique id prefix; or a guest, for its last patch.", callback=_newest_of_guest
     ),
 ]
 
@@ -77,7 +77,7 @@ def list_patches(
     as_json: AsJson = False,
     limit: Limit = 50,
 ) -> None:
-    """List orders, newest first."""
+    """List patch tasks, newest first."""
     with connect() as client:
         agent_id = find_agent(client, agent)["agent_id"] if agent else ""
         filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "mode": mode}
@@ -108,7 +108,7 @@ def show_patch(
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Show one order and the packages it would change or has changed."""
+    """Show a patch task and its packages."""
     with connect() as client:
         operation = client.patch(order)
         if watch:
@@ -123,10 +123,10 @@ def show_patch(
 
 @app.command("watch")
 def watch_patch(
-    order: Annotated[str, id_argument("ORDER", "patches", "patch-batches", text="The id of an order, or of a batch.")],
+    order: Annotated[str, id_argument("TASK", "patches", "patch-batches", text="The id of a task or a batch.")],
     as_json: AsJson = False,
 ) -> None:
-    """Follow the output of an order or a batch from its start to its end."""
+    """Follow the output of a task or a batch until it ends."""
     with connect() as client:
         if order.startswith("batch-"):
             patch_batch.follow_batch(client, client.batch(order), as_json=as_json)
@@ -136,7 +136,7 @@ def watch_patch(
 
 @app.command("cancel")
 def cancel(order: Order, as_json: AsJson = False) -> None:
-    """Cancel an order; its agent stops a running script."""
+    """Cancel a task; its agent stops a running script."""
     with connect() as client:
         operation = client.cancel_patch(order)
     if as_json:
@@ -149,7 +149,7 @@ def cancel(order: Order, as_json: AsJson = False) -> None:
 
 @app.command("release")
 def release(order: Order, as_json: AsJson = False) -> None:
-    """Release the target of an ended order whose agent can no longer confirm that the script has exited.
+    """Unlock the target of an ended task whose agent cannot confirm that the script exited.
 
     Nothing is stopped on the target: make sure that no package manager runs there any more.
     """
@@ -165,7 +165,7 @@ def release(order: Order, as_json: AsJson = False) -> None:
 def log(
     order: OrderOrGuest,
     stderr: Annotated[bool, typer.Option("--stderr", help="Print stderr instead.")] = False,
-    watch: Annotated[bool, typer.Option("--watch", help="Follow until the order ends.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow until the task ends.")] = False,
 ) -> None:
     """Print the script's output so far."""
     with connect() as client:

@@ -17,6 +17,7 @@ from nanny_ops.cli.terminal.table import (
     Extra,
     Limit,
     age,
+    for_people,
     is_piped,
     is_window,
     moment,
@@ -34,7 +35,7 @@ from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.verdict import NAMED
 from nanny_ops.protocol.watch import END
 
-app = Noun("Orders that were placed together.")
+app = Noun("Patch tasks that were started together.")
 COLUMNS: dict[str, Column] = {
     "batch": "id",
     "mode": "mode",
@@ -75,7 +76,7 @@ def show_one_batch(
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Show a batch: the status of each order, and skipped targets with reasons."""
+    """Show a batch: the status of each task, and skipped targets with reasons."""
     with connect() as client:
         found = client.batch(batch)
         if watch:
@@ -86,7 +87,7 @@ def show_one_batch(
 
 @app.command("cancel")
 def cancel(batch: Key, as_json: AsJson = False) -> None:
-    """Cancel all open orders of a batch; agents stop running scripts."""
+    """Cancel all unfinished tasks of a batch; agents stop running scripts."""
     with connect() as client:
         found = client.cancel_batch(batch)
     if as_json:
@@ -117,7 +118,7 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
     if batch.targets:
         print()
         rows = [{**asdict(target), "where": display_name(target), "state": _state(target)} for target in batch.targets]
-        show(rows, TARGETS, as_json=False, title="Targets" if batch.dry else "Orders")
+        show(rows, TARGETS, as_json=False, title="Targets" if batch.dry else for_people("orders").capitalize())
     listed, line = split_skipped(batch.skipped)
     if listed:
         print()
@@ -125,7 +126,7 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
         for row in left:
             if row["why"] == "excluded" and sys.stdout.isatty():  # only a program gets the released code
                 row["why"] = "not selected"
-        show(left, SKIPPED, as_json=False, title="Left out")
+        show(left, SKIPPED, as_json=False, title=for_people("left out").capitalize())
     if line:
         print()
         print_lines([line])

@@ -31,7 +31,8 @@ from nanny_ops.protocol.patch_order import DECLARED, DEFAULT_LOCK_TIMEOUT, Conff
 TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "Upgrade", "Safety"
 Words = list[str] | None
 WEAKER = (
-    "This form has no canary, search, recheck or rollback of a lost function, and can exit with 0 on a broken guest. "
+    "This command has no canary, no search for a faulty update, no repeated health check and no rollback for a "
+    "failed web page or port. It can exit with 0 although a guest is broken. "
     "Use 'nanny-ops patch GUEST --careful' or 'nanny-ops patch --all' for those."
 )
 Careful = Annotated[bool, typer.Option("--careful", help="Install, with a snapshot, health check and rollback.")]
@@ -39,7 +40,7 @@ Careful = Annotated[bool, typer.Option("--careful", help="Install, with a snapsh
 
 GUEST_FORMS = "names or VMIDs, a range such as 100-120, or a pattern such as 'web*'."
 EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
-INCLUDE_HELD_HELP = "Install this suspect although it is held; repeatable."
+INCLUDE_HELD_HELP = "Install this suspected update although it is held; repeatable."
 IMAGES_HELP = "Also update the images of Docker Compose projects."
 UPDATERS_HELP = "Also run the updaters of applications, such as community-scripts' update."
 OUTSIDE_DATA_HELP = "Update this project or application despite data outside the snapshot; no rollback then."
@@ -122,7 +123,9 @@ class RawOptions:
     ] = None
     cve: Annotated[
         Words,
-        typer.Option(help="Only the exposed targets, and the packages that close it.", rich_help_panel=METHOD_PANEL),
+        typer.Option(
+            help="Only the targets with this CVE, and the packages that fix it.", rich_help_panel=METHOD_PANEL
+        ),
     ] = None
     security_only: Annotated[
         bool, typer.Option("--security-only", help="Install only security updates.", rich_help_panel=METHOD_PANEL)
@@ -169,7 +172,7 @@ class RawOptions:
         Words, typer.Option(metavar="NAME", help=OUTSIDE_DATA_HELP, rich_help_panel=METHOD_PANEL)
     ] = None
     script_args: Annotated[
-        str, typer.Option(help="Further arguments for the script.", rich_help_panel=METHOD_PANEL)
+        str, typer.Option(help="Additional arguments for the script.", rich_help_panel=METHOD_PANEL)
     ] = ""
     timeout: Annotated[int, duration("Time the script may run.", low=1, rich_help_panel=METHOD_PANEL)] = DEFAULT_TIMEOUT
     expires_at: Annotated[
@@ -191,7 +194,9 @@ class RawOptions:
     backup_storage: Annotated[str, typer.Option(help="Storage for a new backup.", rich_help_panel=SAFETY_PANEL)] = ""
     keep_backups: Annotated[
         bool,
-        typer.Option("--keep-backups", help="Never remove the backups that it makes.", rich_help_panel=SAFETY_PANEL),
+        typer.Option(
+            "--keep-backups", help="Never remove the backups that the patch creates.", rich_help_panel=SAFETY_PANEL
+        ),
     ] = False
     snapshot_keep: Annotated[
         int | None, typer.Option(min=0, max=100, help="Snapshots of nanny-ops to keep.", rich_help_panel=SAFETY_PANEL)
@@ -205,7 +210,10 @@ class RawOptions:
         typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=METHOD_PANEL),
     ] = False
     rehearse: Annotated[
-        bool, typer.Option("--rehearse", help="Try it on a clone of the container first.", rich_help_panel=SAFETY_PANEL)
+        bool,
+        typer.Option(
+            "--rehearse", help="Test the updates on a clone of the container first.", rich_help_panel=SAFETY_PANEL
+        ),
     ] = False
     restart_services: Annotated[
         bool, typer.Option(help="Restart services that use replaced files.", rich_help_panel=SAFETY_PANEL)
@@ -233,7 +241,7 @@ class RawOptions:
     probe: Annotated[Words, typer.Option(help=f"{probe_text.FORMS}.", rich_help_panel=SAFETY_PANEL)] = None
     watch: Annotated[bool, typer.Option("--watch", help="Follow it to its end.")] = False
     wait: Annotated[
-        bool, typer.Option("--wait", help="Wait; the exit code shows the outcome.", rich_help_panel=SAFETY_PANEL)
+        bool, typer.Option("--wait", help="Wait; the exit code shows the result.", rich_help_panel=SAFETY_PANEL)
     ] = False
     quiet: Annotated[
         bool, typer.Option("--quiet", help="Wait, and print only failures.", rich_help_panel=SAFETY_PANEL)
@@ -244,7 +252,7 @@ class RawOptions:
 
 @shared_options.from_fields(RawOptions, [field.name for field in fields(RawOptions)])
 def run(context: typer.Context, careful: Careful = False, **given: Any) -> None:
-    """Order a dry run, or with --careful an update, on one target or many. It can exit with 0 on a broken guest."""
+    """Scan for updates; --careful installs them with snapshot and rollback. May exit with 0 on a broken guest."""
     typed = _checked(RawOptions(**given))
     order, select, exclusions = parse(typed)
     if careful:

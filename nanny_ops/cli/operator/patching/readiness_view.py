@@ -43,10 +43,10 @@ def _trial_lines(readiness: ReadinessReport) -> list[str]:
         if trial.result == "not_checked":
             services_by_reason.setdefault(trial.detail, []).append(trial.service)
     if services_by_reason or readiness.not_checked():
-        found += ["", "Not checked, and no reason to refuse the upgrade:"]
+        found += ["", "Not checked (does not block the upgrade):"]
         for reason, services in services_by_reason.items():
             found += _indented(f"The configuration of {', '.join(services)}. {reason}")
-        rehearsal = " For a container, --rehearse tries the whole upgrade on a clone first."
+        rehearsal = " For a container, --rehearse tests the whole upgrade on a clone first."
         found += _indented(f"Whether its applications work there.{rehearsal if readiness.upgradable else ''}")
     return found
 

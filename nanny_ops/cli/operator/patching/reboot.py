@@ -27,7 +27,7 @@ from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.watch import END
 
 app = Noun("Reboot hosts and guests.", cls=with_default("now"))
-Order = Annotated[str, id_argument("ORDER", "reboots")]
+Order = Annotated[str, id_argument("TASK", "reboots")]
 Force = Annotated[
     bool,
     typer.Option(
@@ -41,7 +41,7 @@ Force = Annotated[
 def now(
     ctx: typer.Context,
     target: TargetName,
-    reason: Annotated[str, typer.Option(help="Reason, shown with the order.")] = "",
+    reason: Annotated[str, typer.Option(help="Reason, shown with the task.")] = "",
     force: Force = False,
     host: AsHost = False,
     yes: Yes = False,
@@ -76,7 +76,7 @@ def run(
             "--guest", "--lxc", "--vmid", help="The guest's number or name; without HOST, its node's agent is used."
         ),
     ] = "",
-    reason: Annotated[str, typer.Option(help="Reason, shown with the order.")] = "",
+    reason: Annotated[str, typer.Option(help="Reason, shown with the task.")] = "",
     timeout: Annotated[
         int,
         duration(
@@ -90,7 +90,7 @@ def run(
     watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless it is confirmed.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Order the reboot of a host or of one of its guests, without a question."""
+    """Reboot a host or one of its guests, without asking for confirmation."""
     if host and agent and host != agent:
         raise SettingsError("HOST and --agent name two agents.")
     with connect() as client:

@@ -60,7 +60,7 @@ def list_readiness(
     as_json: AsJson = False,
     limit: Limit = 1000,
 ) -> None:
-    """List hosts and guests with their last check, the worst first; what was never checked is unknown."""
+    """List the last readiness check of each host and guest, worst first; 'unknown' means never checked."""
     with connect() as client:
         _show_table(client.readiness(limit, state=state), as_json=as_json)
 
@@ -69,12 +69,12 @@ def list_readiness(
 def check(
     target: Annotated[str, typer.Argument(metavar="[TARGET]", help="A guest or a host; by default all.")] = "",
     host: AsHost = False,
-    no_wait: Annotated[bool, typer.Option("--no-wait", help="Print the ids of the orders, and do not wait.")] = False,
+    no_wait: Annotated[bool, typer.Option("--no-wait", help="Print the ids of the tasks, and do not wait.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Check what stands in the way of the next release; nothing is changed.
+    """Check what blocks the upgrade to the next release; nothing is changed.
 
-    The exit code is 1 if a check could not be carried out, and 0 whatever the checks have found.
+    The exit code is 1 if a check could not run. It is 0 otherwise, even if blockers were found.
     """
     with connect() as client:
         found = find_target(client, target, host=host) if target else None
@@ -94,7 +94,7 @@ def check(
 
 @app.command("show")
 def show_readiness(ctx: typer.Context, target: TargetName, host: AsHost = False, as_json: AsJson = False) -> None:
-    """Show the last check of a guest or host, with a remedy for each thing that it has found."""
+    """Show the last readiness check of a guest or host, with a remedy for each problem."""
     with connect() as client:
         _show_row(_row(client, find_target(client, target, host=host, ctx=ctx)), as_json=as_json)
 
@@ -102,11 +102,13 @@ def show_readiness(ctx: typer.Context, target: TargetName, host: AsHost = False,
 @app.command("run")
 def run(
     guest: Guest,
-    override: Annotated[Words, typer.Option(help="The name of a blocker that shall not refuse it; repeatable.")] = None,
-    rehearse: Annotated[bool, typer.Option("--rehearse", help="Try it on a clone of the container first.")] = False,
+    override: Annotated[Words, typer.Option(help="The name of a blocker to ignore; repeatable.")] = None,
+    rehearse: Annotated[
+        bool, typer.Option("--rehearse", help="Test the upgrade on a clone of the container first.")
+    ] = False,
     wait_for_repair: WaitForRepair = 0,
     probe: Annotated[
-        Words, typer.Option(help=f"A further health check: {probe_text.FORMS}.", rich_help_panel=PANEL)
+        Words, typer.Option(help=f"An additional health check: {probe_text.FORMS}.", rich_help_panel=PANEL)
     ] = None,
     rollback: Annotated[str, choice(get_args(Rollback), "When to roll back", rich_help_panel=PANEL)] = "auto",
     snapshot_max_age: Annotated[
@@ -169,13 +171,13 @@ def continue_upgrade(guest: Guest, no_wait: NoWait = False, as_json: AsJson = Fa
 
 @app.command("rollback")
 def roll_back(guest: Guest, yes: Yes = False, no_wait: NoWait = False, as_json: AsJson = False) -> None:
-    """Roll back an upgrade that waits for a repair; the guest loses all that it has written since its snapshot."""
+    """Roll back an upgrade that waits for a repair; all data written since the snapshot is lost."""
     if as_json and not yes:
         raise SettingsError("With --json nothing is asked; give --yes.")
     with connect() as client:
         found = find_target(client, guest, host=False)
         waiting = _waiting(client, found)
-        if not (yes or prompt.confirm(f"Roll {found.label} back, and lose what it has written since its snapshot?")):
+        if not (yes or prompt.confirm(f"Roll {found.label} back, and lose all data written since the snapshot?")):
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
         decided = client.roll_back_release_upgrade(waiting.id)
@@ -191,7 +193,7 @@ def _waiting(client: Client, target: Target) -> PatchOperation:
         if order.repair_wait is not None:
             return order
         if order.release_upgrade is not None:
-            raise Conflict(f"The upgrade of {target.label} is at work; 'nanny-ops patch watch {order.id}' follows it.")
+            raise Conflict(f"The upgrade of {target.label} is running; 'nanny-ops patch watch {order.id}' follows it.")
     raise Conflict(
         f"No upgrade of {target.label} waits for a repair. "
         f"To undo one that has ended, use 'nanny-ops snapshot rollback {vmid}'."
@@ -208,7 +210,7 @@ def _follow(client: Client, order: PatchOperation, wanted: Collection[str], *, n
         return
     ended, where = patch_view.watch(client, order, as_json=as_json, with_output=False, until_wait=True)
     if not as_json and (wait := ended.repair_wait):
-        print_lines([f"{where}: the upgrade has failed, and waits for your repair."])
+        print_lines([f"{where}: the upgrade failed, and waits for your repair."])
         print_lines(wait.failure, indent=2)
         print_lines(wait.advice(ended.vmid))
     elif not as_json:
@@ -225,7 +227,7 @@ def _confirm(row: ReadinessRow, label: str, rollback: str, wait_minutes: int) ->
         "The guest is checked again, gets a snapshot, and is upgraded and rebooted; its services are down meanwhile."
     )
     wait = f"waits {write_duration(wait_minutes * 60)} for your repair; then it " if wait_minutes else ""
-    undo = f" If it is not as healthy as before, it {wait}is rolled back and loses what it wrote since."
+    undo = f" If it is not as healthy as before, it {wait}is rolled back, and newer data is lost."
     typer.echo("\n".join([*_lines(row), "", steps + undo if rollback == "auto" else steps]), err=True)
     return prompt.confirm(f"Upgrade {label} to Debian 13 now?")
 

@@ -12,7 +12,7 @@ from nanny_ops.cli.operator.support.short_id import BY_PLAYBOOK, id_argument
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, moment, printable, show, show_one
 from nanny_ops.protocol.play_report import PlayOutcome, PlayReportDetail
 
-app = Noun("Reports of plays that ran elsewhere.")
+app = Noun("Reports of Ansible plays that ran on other machines.")
 COLUMNS: dict[str, Column] = {
     "report": "id",
     "playbook": "playbook",
@@ -31,8 +31,8 @@ TASKS: dict[str, Column] = {"host": "host", "state": "state", "task": "task", "s
 @app.command("list")
 def list_reports(
     playbook: Annotated[str, typer.Option(help="Only for this playbook.")] = "",
-    outcome: Annotated[str, choice(PlayOutcome, "Only with this outcome")] = "",
-    drift: Annotated[bool, typer.Option("--drift", help="Only checks that would change something.")] = False,
+    outcome: Annotated[str, choice(PlayOutcome, "Only with this result")] = "",
+    drift: Annotated[bool, typer.Option("--drift", help="Only dry runs that would change something.")] = False,
     as_json: AsJson = False,
     limit: Limit = 50,
 ) -> None:

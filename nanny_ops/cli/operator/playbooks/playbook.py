@@ -93,9 +93,9 @@ def run(
         bool, typer.Option("--dry-run", "--check", help="Change nothing; show what would change.")
     ] = False,
     no_check_first: Annotated[
-        bool, typer.Option("--no-check-first", help="Run without a prior check; needs a reason.")
+        bool, typer.Option("--no-check-first", help="Run without a prior dry run; needs a reason.")
     ] = False,
-    reason: Annotated[str, typer.Option(help="Reason for skipping the check.")] = "",
+    reason: Annotated[str, typer.Option(help="Reason for skipping the dry run.")] = "",
     timeout: Annotated[int, duration("Timeout; 0 for the default.")] = 0,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask before a run on all hosts.")] = False,
     watch: Watch = False,
@@ -193,7 +193,7 @@ def confirm_all_hosts(client: Client, order: Mapping[str, Any], *, can_ask: bool
     if not (sys.stdin.isatty() and sys.stderr.isatty() if can_ask is None else can_ask):
         typer.echo(f"{message} --limit chooses hosts or groups; --yes silences this line.", err=True)
     elif not typer.confirm(f"{message} Run it?", err=True):
-        typer.echo("Nothing was ordered.", err=True)
+        typer.echo("Nothing was started.", err=True)
         raise typer.Exit(1)
 
 

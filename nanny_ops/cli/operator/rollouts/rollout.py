@@ -24,7 +24,7 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
 
-app = Noun("Follow, approve and stop the patches of many targets.\n\nA schedule or 'nanny-ops patch' starts them.")
+app = Noun("Follow, approve and stop staged rollouts.\n\nA schedule or 'nanny-ops patch' starts them.")
 COLUMNS: dict[str, Column] = {
     "rollout": "id",
     "name": "name",
@@ -34,17 +34,17 @@ COLUMNS: dict[str, Column] = {
 }
 PIPED = in_order(COLUMNS, "rollout", "name", "state", "targets", "created")
 ACTIONS: dict[RolloutAction, str] = {
-    "pause": "Pause a rollout; no further order starts.",
+    "pause": "Pause a rollout; no further task starts.",
     "halt": "Halt a rollout and send its alert, as if a ring had failed.",
     "resume": "Continue; the failures that halted it are accepted.",
     "retry": "Try the failed and missed targets again.",
     "skip-ring": "Skip the rest of the current ring and its bake time.",
-    "abort": "End a rollout permanently; running orders finish.",
+    "abort": "End a rollout permanently; running tasks finish.",
 }
 Key = Annotated[str, id_argument("ROLLOUT", "rollouts", text=BY_NAME)]
 Title = Annotated[str, typer.Argument(metavar="NAME", help="A name for the rollout, shown in lists.")]
-Window = Annotated[str, typer.Option(help="Work only in this window.")]
-Until = Annotated[str, typer.Option(help="Work only until this time (ISO 8601).", rich_help_panel=PANEL)]
+Window = Annotated[str, typer.Option(help="Run only in this maintenance window.")]
+Until = Annotated[str, typer.Option(help="Run only until this time (ISO 8601).", rich_help_panel=PANEL)]
 Hash = Annotated[
     str, typer.Option("--plan", metavar="HASH", help="Only if the plan still has this hash.", rich_help_panel=PANEL)
 ]
@@ -83,7 +83,7 @@ def start(
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
-    """Start a rollout of dry runs, or with --careful of updates."""
+    """Start a staged rollout that scans for updates; --careful installs them with canary, snapshot and rollback."""
     request = _terms(given) | {"name": title, "window": window, "until": until}
     with connect() as client:
         request = _completed(client, request, context, careful=careful) | {"plan_hash": plan_hash}

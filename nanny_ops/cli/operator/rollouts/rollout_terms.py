@@ -72,7 +72,10 @@ class Terms(patch_run.RawOptions):
         str, choice(get_args(UntestedRule), "If a target needs an update that no canary got", rich_help_panel=PANEL)
     ] = "install"
     min_age: Annotated[
-        int, duration("Time since a check first saw a version.", unit="h", high=90 * 24, rich_help_panel=PANEL)
+        int,
+        duration(
+            "Minimum time since an update check first found a version.", unit="h", high=90 * 24, rich_help_panel=PANEL
+        ),
     ] = 0
     after_failure: Annotated[
         str, choice(get_args(AfterFailure), "What later runs do after a failure", rich_help_panel=PANEL)
@@ -82,20 +85,27 @@ class Terms(patch_run.RawOptions):
         typer.Option(
             min=1,
             max=MAX_ROLLBACKS,
-            help="Rollbacks of a guest while a run searches for the faulty update; needs --after-failure continue.",
+            help="Maximum rollbacks of a guest in the search for a faulty update; needs --after-failure continue.",
             rich_help_panel=PANEL,
         ),
     ] = 1
     recheck: Annotated[
         int,
         duration(
-            "Time after the last patch until services are checked once more; 0 for never.",
+            "Delay after the last patch until the health check is repeated; 0 for never.",
             unit="m",
             high=MAX_RECHECK_MINUTES,
             rich_help_panel=PANEL,
         ),
     ] = 0
-    halt_on: Annotated[str, choice(get_args(HaltOn), "What fails a target", rich_help_panel=PANEL)] = "outcome"
+    halt_on: Annotated[
+        str,
+        choice(
+            get_args(HaltOn),
+            "What counts as a failure: the task result (outcome), or also the health result (verdict)",
+            rich_help_panel=PANEL,
+        ),
+    ] = "outcome"
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot", rich_help_panel=PANEL)] = "never"
     reboot_timeout: Annotated[
         str, typer.Option(help="Timeout of a reboot.", metavar="DURATION", rich_help_panel=PANEL)

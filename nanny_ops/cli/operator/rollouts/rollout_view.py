@@ -21,6 +21,7 @@ from nanny_ops.cli.terminal.table import (
     Column,
     Extra,
     age,
+    for_people,
     is_window,
     moment,
     print_lines,
@@ -170,21 +171,26 @@ def _show_end(client: Client, rollout: Rollout) -> None:
     # The reason of a halt names the failures.
     failed = [] if rollout.state == "halted" else _targets_in(client, rollout, "failed", "missed")
     lines = [f"{_target_label(target)}: {_reason(target) or target.outcome or target.state}" for target in failed]
-    lines += [f"{_target_label(target)} is left broken. {_reason(target)}" for target in _left_broken(client, rollout)]
+    lines += [f"{_target_label(target)} is still broken. {_reason(target)}" for target in _left_broken(client, rollout)]
     lines += _rollbacks(client, rollout)
     marked = [f"{number} {level}" for level, number in rollout.verdict_counts.items() if level in {*DOWN, "warning"}]
     if marked:
-        lines.append(f"Verdicts: {', '.join(marked)}.")
+        lines.append(f"Health results: {', '.join(marked)}.")
     print_lines(lines if rollout.state == "completed" else [rollout.reason, *lines], indent=2)
     key = shortened(rollout.id)
     if rollout.state == "halted":
         print_lines(
-            f"{'Or' if number else 'Go on'}: nanny-ops rollout {action} {key}"
+            f"{'Or' if number else 'Continue'}: nanny-ops rollout {action} {key}"
             for number, action in enumerate(rollout.actions)
         )
-    if rollout.needs_attention:
-        print_lines(["Something needs attention."], err=True)
-    print_lines([f"Report: nanny-ops report {key}"])
+    show_report_hint(rollout.id, needs_attention=bool(rollout.needs_attention))
+
+
+def show_report_hint(report_id: str, *, needs_attention: bool) -> None:
+    """Print the command for a run's report, then whether anything needs attention; the exit code may still be 0."""
+    print_lines([f"Report: nanny-ops report {shortened(report_id)}"])
+    if needs_attention:
+        print_lines(["Something needs attention. The report says what happened, and what to do."], err=True)
 
 
 def _headline(rollout: Rollout, name: str) -> str:
@@ -207,7 +213,7 @@ def _rollbacks(client: Client, rollout: Rollout) -> list[str]:
         search = target.verdict.search if target.verdict else None
         if search and search.rollbacks:
             names = [one.name for one in search.held]
-            held = f" Held back: {join_first(names, MAX_NAMED)}." if names else ""
+            held = f" Held: {join_first(names, MAX_NAMED)}." if names else ""
             got = counted(search.installed, "update")
             lines.append(f"{_target_label(target)} was rolled back, and then got {got}.{held}")
     return lines[:MAX_LISTED]
@@ -299,7 +305,11 @@ def _planned(target: PlannedTarget) -> dict[str, Any]:
 
 def _show_skipped(skipped: list[Skipped]) -> None:
     listed, line = split_skipped(skipped)
-    _section("Left out", [{**asdict(target), "where": _target_label(target)} for target in listed], SKIPPED)
+    _section(
+        for_people("left out").capitalize(),
+        [{**asdict(target), "where": _target_label(target)} for target in listed],
+        SKIPPED,
+    )
     if line:
         print_lines([line])
         print()

@@ -39,7 +39,7 @@ def confirm(old: Schedule, draft: Schedule) -> None:
     if draft.changes is None or not draft.changes.no_longer_excluded:
         return
     names = plan_words.join(draft.changes.no_longer_excluded)
-    print_lines([f"The schedule has left out {names} so far.", *_how_to_keep(old.name, old, draft)], err=True)
+    print_lines([f"The schedule currently excludes {names}.", *_how_to_keep(old.name, old, draft)], err=True)
     if not prompt.confirm(f"Let the schedule patch {names}?"):
         typer.echo("Nothing was changed.", err=True)
         raise typer.Exit(exit_codes.FAILED)
@@ -49,7 +49,7 @@ def warn_of(old: Schedule, new: Schedule, *, is_stored: bool) -> None:
     """Say on stderr which guests the schedule no longer excludes, and how to exclude them again."""
     if new.changes is not None and new.changes.no_longer_excluded:
         names = plan_words.join(new.changes.no_longer_excluded)
-        verb = "no longer leaves out" if is_stored else "would no longer leave out"
+        verb = "no longer excludes" if is_stored else "would no longer exclude"
         advice = _how_to_keep(new.name if is_stored else old.name, old, new)
         warn(" ".join([f"The schedule {verb} {names}.", *advice]))
 
@@ -59,9 +59,9 @@ def warn_of_packages(old: Schedule, new: Schedule, *, is_stored: bool) -> None:
     dropped = [name for name in old.policy.exclude if name not in new.policy.exclude]
     if dropped and new.policy.exclude:
         both = _command(new.name if is_stored else old.name, {"--exclude": [*dropped, *new.policy.exclude]})
-        verb = "no longer leaves" if is_stored else "would no longer leave"
+        verb = "no longer excludes" if is_stored else "would no longer exclude"
         names = plan_words.join(dropped)
-        warn(f"--exclude replaces the list, so the schedule {verb} out {names}. To keep both: {both}")
+        warn(f"--exclude replaces the list, so the schedule {verb} {names}. To keep both: {both}")
 
 
 def _how_to_keep(name: str, old: Schedule, new: Schedule) -> list[str]:

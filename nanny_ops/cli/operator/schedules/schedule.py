@@ -2,7 +2,6 @@
 
 # ruff: noqa: ARG001  options are read from the context, which knows whether they were typed
 
-import shlex
 import sys
 from dataclasses import asdict, fields
 from functools import cache, partial
@@ -14,7 +13,13 @@ from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_v
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
-from nanny_ops.cli.operator.schedules import lost_exclusion, schedule_help, schedule_option, schedule_view
+from nanny_ops.cli.operator.schedules import (
+    dry_run_option,
+    lost_exclusion,
+    schedule_help,
+    schedule_option,
+    schedule_view,
+)
 from nanny_ops.cli.operator.support import guest_as_package, time_of_day
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup, WithDryRun, typed_options
 from nanny_ops.cli.operator.support.credential import connect
@@ -39,36 +44,37 @@ class ScheduleGroup(NounGroup):
         return super().parse_args(ctx, ["change", *args[1:]] if args[:1] == ["edit"] else args)
 
 
-app = Noun("Patch in each occurrence of a window.", cls=ScheduleGroup)
+app = Noun("Schedules for recurring patch runs.", cls=ScheduleGroup)
 PANEL = "Schedule"
+ADD_SAFEGUARDS = "Add any missing canary, snapshot and health check."
 Name = Annotated[str, typer.Argument(metavar="SCHEDULE", help="The schedule's name.")]
 Only = Annotated[str, typer.Option("--schedule", help="Only this schedule.")]
 Description = Annotated[str | None, typer.Option(help="What it is for.", rich_help_panel=PANEL)]
 Offline = Annotated[
-    bool | None, typer.Option(help="Let agents open the window without the control plane.", rich_help_panel=PANEL)
+    bool | None, typer.Option(help="Let agents start the run without the control plane.", rich_help_panel=PANEL)
 ]
 Maintenance = Annotated[
     bool | None, typer.Option(help="Drain and patch the selected nodes, as 'node patch' does.", rich_help_panel=PANEL)
 ]
 Length = Annotated[
     str | None,
-    typer.Option("--duration", help="Length of its time; 4h by default.", metavar="DURATION", rich_help_panel=PANEL),
+    typer.Option("--duration", help="Length of the window; 4h by default.", metavar="DURATION", rich_help_panel=PANEL),
 ]
 Zone = Annotated[
     str | None,
-    typer.Option("--time-zone", help="Zone of its time; by default that of the nodes.", rich_help_panel=PANEL),
+    typer.Option("--time-zone", help="Time zone; by default that of the nodes.", rich_help_panel=PANEL),
 ]
 DryRun = Annotated[
-    bool, typer.Option("--preview", help="Only say what would happen; store nothing.", rich_help_panel=PANEL)
+    bool, typer.Option("--preview", help="Only show what would happen; store nothing.", rich_help_panel=PANEL)
 ]
-Upgrade = Annotated[
-    bool, typer.Option("--careful", help="Add the careful defaults that it lacks.", rich_help_panel=PANEL)
-]
+Upgrade = Annotated[bool, typer.Option("--careful", help=ADD_SAFEGUARDS, rich_help_panel=PANEL)]
 Apply = Annotated[
     bool,
     typer.Option(
-        "--apply/--dry-run",
-        help="Install updates, as a careful schedule does, or only list them, as others do by default.",
+        "--apply/--scan-only",
+        " /--dry-run",
+        help="Whether the runs install updates, or only scan for them. A TIME or --careful implies installing. "
+        "--dry-run also stores the schedule; use --preview to store nothing.",
         show_default=False,
         rich_help_panel=PANEL,
     ),
@@ -80,9 +86,7 @@ Unset = Annotated[
     list[str] | None, typer.Option(help="Options to reset, such as security-only.", rich_help_panel=PANEL)
 ]
 NewTime = Annotated[list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")]
-Yes = Annotated[
-    bool, typer.Option("--yes", help="Do not ask before a guest loses its exclusion.", rich_help_panel=PANEL)
-]
+Yes = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.", rich_help_panel=PANEL)]
 #: The help of commands with the options of a rollout has no room for a line of its own.
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=PANEL)]
 NOT_STORED = "was not stored. It would run"
@@ -90,8 +94,8 @@ ADD_EXAMPLES = ("all-guests sat 02:00", "web mon..fri 03:00 --tag web --security
 CHANGE_EXAMPLES = ("all-guests sun 03:00", "all-guests --reboot never --unset security-only")
 CHANGE_OPTIONS = schedule_help.EVERYDAY | {
     "--reboot WHEN": "never, if-required or always.",
-    "--careful": "Add the careful defaults that it lacks.",
-    "--unset OPTION": "Give an option its default again.",
+    "--careful": ADD_SAFEGUARDS,
+    "--unset OPTION": "Reset an option to its default.",
 }
 
 
@@ -105,7 +109,8 @@ def add(
     careful: Annotated[
         bool | None,
         typer.Option(
-            help="Canary, snapshot or backup, rollback, reboot if required; a TIME implies it.", rich_help_panel=PANEL
+            help="Use a canary, snapshot, health check and rollback, and reboot if required; implied by a TIME.",
+            rich_help_panel=PANEL,
         ),
     ] = None,
     length: Length = None,
@@ -128,7 +133,7 @@ def add(
 ) -> None:
     """Create a schedule from a name and a time.
 
-    It makes snapshots, patches a canary first, and rolls back a guest that breaks.
+    Each run patches a canary first, takes snapshots, and rolls back a guest that fails its health check.
     """
     name, start = (schedule, " ".join(time or ())) if window else schedule_option.name_and_time(schedule, time or ())
     if bool(window) == bool(start):
@@ -148,6 +153,8 @@ def add(
         if not (only_preview or start or is_careful):  # a preview begins with it
             patch_choice.warn_if_unprotected(request["policy"])
         patch_choice.explain(request.get("select", {}), to_terms(given)["policy"] | request["policy"])
+    if not (only_preview or as_json):
+        dry_run_option.confirm(context)
     with connect() as client:
         guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
         added = client.add_schedule(request, dry=only_preview)
@@ -155,7 +162,7 @@ def add(
         schedule_view.show_preview(added, NOT_STORED, as_json=as_json)
     else:
         schedule_view.show_stored(added, "added", as_json=as_json)
-        _warn_of_dry_run(added, typed)
+        dry_run_option.warn_if_typed(context, added)
 
 
 @app.command("list")
@@ -174,7 +181,7 @@ def show(schedule: Name, as_json: AsJson = False) -> None:
 
 @app.command("preview")
 def preview(schedule: Name, as_json: AsJson = False) -> None:
-    """Say in plain words what the next run will do."""
+    """Show what the next run will do."""
     with connect() as client:
         found = client.preview_schedule(schedule)
     schedule_view.show_preview(found, "runs", as_json=as_json)
@@ -210,12 +217,14 @@ def change(
     as_json: Json = False,
     **given: Any,
 ) -> None:
-    """Change the time or the given options, and say what that alters.
+    """Change the time or the given options, and show the differences.
 
-    An option replaces its whole list. Work that has started is not affected.
+    An option replaces its whole list. A run in progress is not affected.
     """
     time = schedule_option.new_time(start or (), time)
     typed, reset = typed_options(context), _to_reset(context, unset)
+    if not (only_preview or yes or as_json):
+        dry_run_option.confirm(context)
     with connect() as client:
         stored = client.schedule(schedule)
         guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
@@ -240,7 +249,7 @@ def change(
         schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)
     else:
         schedule_view.show_stored(changed, "changed", as_json=as_json)
-        _warn_of_dry_run(changed, typed)
+        dry_run_option.warn_if_typed(context, changed)
 
 
 @app.command("pause")
@@ -271,7 +280,7 @@ def resume(schedule: Name, as_json: AsJson = False) -> None:
 
 @app.command("skip")
 def skip(schedule: Name, as_json: AsJson = False) -> None:
-    """Skip the next occurrence."""
+    """Skip the next run."""
     with connect() as client:
         schedule_view.show_state(client.skip_schedule(schedule), "skips one run", as_json=as_json)
 
@@ -280,9 +289,9 @@ def skip(schedule: Name, as_json: AsJson = False) -> None:
 def run_now(
     schedule: Name,
     duration: Annotated[str, typer.Option(help="Length of the window that opens now.", metavar="DURATION")] = "4h",
-    force: Annotated[bool, typer.Option("--force", help="Also during a blackout.")] = False,
-    watch: Annotated[bool, typer.Option("--watch", help="Follow its work to the end.")] = False,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what its next run will do.")] = False,
+    force: Annotated[bool, typer.Option("--force", help="Run even during a blackout.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow the run until it ends.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what the next run will do.")] = False,
     as_json: AsJson = False,
 ) -> None:
     """Run a schedule now."""
@@ -296,6 +305,8 @@ def run_now(
             rollout_view.follow(client, client.rollout(run.rollout_id), as_json=as_json)
         elif watch and run and run.maintenance_id:
             maintenance_view.follow(client, run.maintenance_id, as_json=as_json)
+            if not as_json:
+                rollout_view.show_report_hint(run.id, needs_attention=client.report(run.id).needs_attention)
         else:
             schedule_view.show_started(started, as_json=as_json)
 
@@ -304,7 +315,7 @@ def run_now(
 def list_runs(
     schedule: Name, as_json: AsJson = False, limit: Limit = 20, watch: Watched = False, every: Every = 5
 ) -> None:
-    """List the result of each occurrence, newest first."""
+    """List the result of each run, newest first."""
     with connect() as client:
         headline_of = cache(partial(_headline, client))  # --watch asks again and again
 
@@ -325,7 +336,7 @@ def show_calendar(
     ] = "",
     as_json: AsJson = False,
 ) -> None:
-    """Show a month."""
+    """Show a calendar of the runs in a month."""
     with connect() as client:
         calendar = client.schedule_calendar(month, time_zone, schedule)
     if as_json:
@@ -343,19 +354,10 @@ def export(schedule: Only = "") -> None:
 
 @app.command("remove", cls=WithDryRun)
 def remove(schedule: Name) -> None:
-    """Delete a schedule with its own window, and abort its work."""
+    """Delete a schedule and its own window, and abort a run in progress."""
     with connect() as client:
         client.remove_schedule(schedule)
     typer.echo(f"The schedule {schedule} was removed.")
-
-
-def _warn_of_dry_run(stored: Schedule, typed: dict[str, Any]) -> None:
-    """Explain ``--dry-run``, which elsewhere changes nothing; here released scripts store a schedule with it."""
-    if typed.get("apply") is False:
-        warn(
-            "The schedule is stored, and its runs install nothing. To look without storing, give --preview. "
-            f"To take back --dry-run: nanny-ops schedule change {shlex.quote(stored.name)} --apply"
-        )
 
 
 def _headline(client: Client, run_id: str) -> str:

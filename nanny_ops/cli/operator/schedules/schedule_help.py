@@ -12,12 +12,12 @@ from nanny_ops.protocol.logic import careful
 EVERYDAY = {
     "--guest GUEST": "Only this guest, by name or VMID; by default all.",
     "--tag TAG": "Only the guests with this tag.",
-    "--exclude-guest GUEST": "Not this guest; see also 'nanny-ops guest exclude'.",
+    "--exclude-guest GUEST": "Skip this guest; see also 'nanny-ops guest exclude'.",
     "--security-only": "Install only security updates.",
     "--reboot WHEN": "never, if-required (the default) or always.",
     "--exclude PACKAGE": "Do not update this package.",
     "--time-zone ZONE": "Such as Europe/Berlin; by default that of the nodes.",
-    "--preview": "Only say what would happen; store nothing.",
+    "--preview": "Only show what would happen; store nothing.",
 }
 #: By parameter. The options are shared with ``rollout start``, whose defaults are not those of most schedules.
 _CAREFUL = careful.POLICY | careful.ROLLOUT | careful.SCHEDULE | {"recheck": f"{careful.SCHEDULE['recheck_minutes']}m"}
@@ -31,7 +31,7 @@ def with_examples(examples: Sequence[str], options: Mapping[str, str] = EVERYDAY
             super().__init__(*args, **more)
             for option in self.params:
                 if isinstance(option, TyperOption) and option.name in _CAREFUL and not option.is_flag:
-                    option.help = f"{option.help} A careful schedule has {_CAREFUL[option.name]}."
+                    option.help = f"{option.help} With a TIME or --careful, the default is {_CAREFUL[option.name]}."
 
         def format_help(self, ctx: Any, formatter: Any) -> None:
             """Write the short help, unless the full one is asked for."""

@@ -11,7 +11,17 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from nanny_ops.cli.operator.windows.window_view import between, period
-from nanny_ops.cli.terminal.table import age, is_piped, is_window, print_lines, shortened, show, show_one, warn
+from nanny_ops.cli.terminal.table import (
+    age,
+    for_people,
+    is_piped,
+    is_window,
+    print_lines,
+    shortened,
+    show,
+    show_one,
+    warn,
+)
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.protocol.logic import plan_words, schedule_words
 from nanny_ops.protocol.operation import Outcome
@@ -129,7 +139,7 @@ def show_started(schedule: Schedule, *, as_json: bool) -> None:
         state = "awaits approval" if run.result == "awaiting_approval" else "has started"
         print_lines([f"The run of {schedule.name} {state}.", f"Follow it: nanny-ops {shortened(command)} --watch"])
     else:
-        print_lines([f"The schedule {schedule.name} has started nothing. {run.reason if run else ''}".strip()])
+        print_lines([f"The schedule {schedule.name} started nothing. {run.reason if run else ''}".strip()])
 
 
 def _rhythm(schedule: Schedule) -> str:
@@ -172,10 +182,13 @@ def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
         "missed runs": schedule.missed or None,
     }
     print_lines([f"{schedule.name}: {schedule_words.time(schedule)}"])
-    show_one(state | schedule_words.settings(schedule), as_json=False)
+    settings = schedule_words.settings(schedule)
+    if for_people("order") != "order":  # this label means the sequence of the rings, and must not become 'task'
+        settings = {"rings" if label == "order" else label: words for label, words in settings.items()}
+    show_one(state | settings, as_json=False)
     warn(*schedule.warnings or ())
     if schedule.unprotected:
-        warn(f"It is unprotected; 'nanny-ops schedule change {shlex.quote(schedule.name)} --careful' adds snapshots.")
+        warn(f"It takes no snapshots; 'nanny-ops schedule change {shlex.quote(schedule.name)} --careful' adds them.")
 
 
 def show_month(calendar: ScheduleCalendar) -> None:

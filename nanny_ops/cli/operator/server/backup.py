@@ -198,7 +198,7 @@ def _scratch(installation: Installation, prefix: str, parent: Path) -> Iterator[
 
 
 def _replaced(settings: Settings, manifest: Manifest) -> list[Loss]:
-    text = f"The database loses all changes after {manifest.made_at}: orders, reports, holds, exclusions and accounts."
+    text = f"The database loses all changes after {manifest.made_at}: tasks, reports, holds, exclusions and accounts."
     if manifest.kind != "sqlite":
         return [Loss(code="database", text=text, final=True)]
     present = settings.data_dir / DATABASE["sqlite"]

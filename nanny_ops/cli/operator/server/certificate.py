@@ -22,7 +22,7 @@ from nanny_ops.machine.run import run
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.clock import now
 
-app = Noun("Make and show its certificate.")
+app = Noun("Create and show the TLS certificate.")
 DIRECTORY = Path("/etc/nanny-ops/tls")
 #: Mode of the key that the service reads.
 GROUP_READS = 0o640

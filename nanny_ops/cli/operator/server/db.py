@@ -27,7 +27,7 @@ from nanny_ops.errors import DatabaseEmpty, SettingsError
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.clock import now
 
-app = Noun("Upgrade, back up and restore its database.")
+app = Noun("Upgrade, back up and restore the database.")
 OLD_KEY = Loss(
     code="secret_key",
     text="Without the earlier secret key all sessions end, agents without a static token must register again, and "

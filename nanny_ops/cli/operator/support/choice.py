@@ -34,7 +34,7 @@ def choice(of: Iterable[str], text: str, *names: str, **more: Any) -> Any:
 
 #: The levels of verdicts at which each value of ``--fail-on`` fails.
 FAILING = {"degraded": ("degraded", "unknown", "failed"), "warning": ("degraded", "unknown", "failed", "warning")}
-FAIL_ON_HELP = "Wait, and fail from this verdict on"
+FAIL_ON_HELP = "Wait, and fail if the health result is this or worse"
 #: Filters of every list of orders.
 OrderStatus = Annotated[str, choice(Status, "Only with this status", "--status")]
-OrderOutcome = Annotated[str, choice(Outcome, "Only with this outcome, as in docs/reference/outcomes.md", "--outcome")]
+OrderOutcome = Annotated[str, choice(Outcome, "Only with this result, as in docs/reference/outcomes.md", "--outcome")]

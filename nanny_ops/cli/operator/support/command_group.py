@@ -35,20 +35,21 @@ PLURALS = {
     "nanny-ops event list": "events",
     "nanny-ops finding list": "problems",
     "nanny-ops node patch list": "maintenances",
-    "nanny-ops patch list": "patch orders",
+    "nanny-ops patch list": "patch tasks",
     "nanny-ops patch batch list": "batches",
     "nanny-ops schedule runs": "runs",
     "nanny-ops play list": "reports of plays",
     "nanny-ops playbook runs": "runs",
     "nanny-ops script list": "scripts",
     "nanny-ops supply list": "supply options",
-    "nanny-ops task list": "failed tasks",
+    "nanny-ops task list": "failed Proxmox VE tasks",
+    **dict.fromkeys(("nanny-ops task history", "nanny-ops order list"), "tasks"),
     "nanny-ops team members": "members",
     **{f"nanny-ops {noun} list": "hosts or guests" for noun in ("updates", "pending", "upkeep")},
     "nanny-ops exception list": "holds",
 }
-#: The key of ``ctx.meta`` for the arguments of the running command, as they were typed.
-ARGUMENTS = "arguments"
+#: The keys of ``ctx.meta`` for the arguments and the option names of the running command, as they were typed.
+ARGUMENTS, OPTION_NAMES = "arguments", "option names"
 YES = ("--yes", "-y")
 #: The parameters of a command, by their heading in its help.
 Groups = dict[str, list[Any]]
@@ -229,7 +230,7 @@ class NounCommand(TyperCommand):
         repetition.check_options(self, ctx, args)
         if refusal := option_hint.argument_refusal(ctx, line, args):
             ctx.fail(refusal)
-        ctx.meta[ARGUMENTS] = line.arguments
+        ctx.meta[ARGUMENTS], ctx.meta[OPTION_NAMES] = line.arguments, line.options
         options = typed_line.options_of(self.get_params(ctx))
         warn(*ignored_option.warnings(typed_line.path_of(ctx), {options[name].opts[0] for name in line.options}))
         return super().parse_args(ctx, args)
@@ -290,7 +291,7 @@ class WithDryRun(NounCommand):
     def get_params(self, ctx: Any) -> list[Any]:
         """Return all options, with ``--dry-run`` before ``--help``."""
         *params, last = super().get_params(ctx)
-        return [*params, _flag(last, DRY_RUN, "Only say what would be lost.", _remember), last]
+        return [*params, _flag(last, DRY_RUN, "Only show what would be deleted.", _remember), last]
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command."""

@@ -74,7 +74,7 @@ ARGUMENTS: Mapping[str, Source] = {
     "cluster name": CLUSTER,
     "storage name": STORAGE,
     "task name": Source("/api/proxmox/tasks", ("id",), ("kind", "about", "node", "started_at")),
-    "order order": ORDER,
+    **dict.fromkeys(("order order", "task order"), ORDER),
     "patch order": PATCH,
     "batch": BATCH,
     "reboot order": REBOOT,

@@ -41,9 +41,9 @@ def check(
     for word in packages:
         if word.lower() not in names:
             continue
-        advice = f"To leave the guest alone, run 'nanny-ops guest exclude {names[word.lower()] or word}'"
+        advice = f"To exclude the guest from patching, run 'nanny-ops guest exclude {names[word.lower()] or word}'"
         if is_selection:
-            advice += f"; to leave it out only here, give --exclude-guest {word}"
+            advice += f"; to skip it only here, give --exclude-guest {word}"
         if word.isdecimal() or (refuses_unknown and not _may_be_package(client, word)):
             pattern = "" if word.isdecimal() else f" If you mean a package, write '{word}*'."
             raise SettingsError(f"'{word}' is a guest, not a package; nothing was changed. {advice}.{pattern}")

@@ -20,7 +20,7 @@ from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol.text import text_file
 from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest
 
-app = Noun("Times in which the fleet may be patched.")
+app = Noun("Maintenance windows: times at which patching is allowed.")
 Name = Annotated[str, typer.Argument(metavar="WINDOW", help="The window's name.")]
 SOURCE = "FILE|URL"
 DETAILS, BLACKOUTS = "Details", "Blackouts"
@@ -124,7 +124,7 @@ def change(
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
-    """Change the given options, also for an open occurrence."""
+    """Change the given options; this also affects a window that is open now."""
     with connect() as client:
         old = client.window(window)
         kept = {field.name: getattr(old, field.name) for field in fields(WindowRequest)} | {"name": rename or old.name}

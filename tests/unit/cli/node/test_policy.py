@@ -80,6 +80,7 @@ POLICY = 'targets = ["host", 101]\noperations = ["patch", "reboot"]\ntimes = ["s
         (["--mode", "dry-run", "--target", "lxc-101"], ""),
         (["--mode", "dry-run", "--target", "102"], "the target 102"),
         (["--order", "reboot"], "begin now"),
+        (["--task", "reboot"], "begin now"),
         (["--operation", "reboot", "--at", "2026-11-21"], ""),
         (["--operation", "update", "--at", "2026-11-21"], "kind update"),
         (["--operation", "investigation"], "kind investigation"),
@@ -132,7 +133,7 @@ def test_a_command_belongs_to_an_investigation(tmp_path: Path, target: str, reas
 def test_an_empty_file_allows_patches_with_a_warning(tmp_path: Path, capsys: Any, text: str, warns: bool) -> None:
     _, found = show(tmp_path, capsys, text)
     assert (found["changes_allowed_now"], found["operations"]) == (True, ["investigation", "patch"])
-    assert ("is empty, which allows all patches" in found["warning"]) == warns
+    assert ("run any script as root" in found["warning"]) == warns
 
 
 @pytest.mark.parametrize(

@@ -59,8 +59,8 @@ def test_patch_previews_confirms_and_then_patches_and_reboots(sim: SimulatedFlee
     sim.machines["shop"].reboot_required = True
     done = run("patch 110", "y\n")
     assert done.exit_code == 0, (done.output, done.exception)
-    assert "A snapshot is tried" in done.stderr, "its disks are not known"
-    assert "A snapshot is made" not in done.stderr
+    assert "A snapshot may fail" in done.stderr, "its disks are not known"
+    assert "A snapshot is taken" not in done.stderr
     assert "The snapshot of a successful patch stays for 72 hours." in done.stderr
     assert done.stderr.index("A reboot follows") < done.stderr.index("Patch 110 shop on n1 now?")
     assert "Patching.\nRebooting.\n" in done.stderr

@@ -172,7 +172,7 @@ def test_a_release_says_what_it_has_not_released(run: Run) -> None:
 
 def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:
     assert "'ngnix*' matches no package" in run("hold add 'ngnix*' --reason r").stderr
-    assert "no longer held back" in run("hold remove 'ngnix*'").stdout
+    assert "no longer held" in run("hold remove 'ngnix*'").stdout
 
 
 def test_a_rollout_and_a_token_are_found_by_their_names(run: Run) -> None:
@@ -328,7 +328,7 @@ def test_a_near_miss_gets_the_command_that_was_meant(run: Run, line: str, hint: 
 
 def test_a_guest_stands_for_its_readiness_and_for_its_last_patch(run: Run) -> None:
     assert run("release-upgrade web1").stdout == run("release-upgrade show web1").stdout != ""
-    with pytest.raises(NotFound, match="web1 has no patch order"):
+    with pytest.raises(NotFound, match="web1 has no patch task"):
         run("patch show web1")
     applied = answer(run, "patch run --guest web1 --apply")["id"]
     run("patch run --guest web1")

@@ -101,9 +101,9 @@ def test_image_list_prints_each_warning_as_one_line(site: Site) -> None:
     def warnings() -> list[str]:
         return [line for line in run("nanny-ops image list").splitlines() if line.startswith("Warning")]
 
-    assert [line[:24] for line in warnings()] == ["Warning: Only a check of"]
+    assert [line[:24] for line in warnings()] == ["Warning: Containers are found by"]
     roll_out(site, {"mode": "dry-run"})
-    assert [line[:24] for line in warnings()] == ["Warning: No registry was"]
+    assert [line[:24] for line in warnings()] == ["Warning: Some images were not checked"]
 
 
 @pytest.mark.parametrize("options", ["--dry-run", "--images --dry-run", "--yes"])

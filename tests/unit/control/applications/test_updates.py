@@ -89,7 +89,7 @@ def test_a_minimum_age_without_asking_registries_updates_nothing_and_says_so(sit
 def test_a_hold_by_the_listed_name_leaves_an_image(site: Site, name: str) -> None:
     site.check()
     assert "matches no" not in hold(site, name)
-    assert f"Images left: {APP} on " in " ".join(plan_words.describe(plan_of(site)))
+    assert f"Images not updated: {APP} on " in " ".join(plan_words.describe(plan_of(site)))
     key = site.patch()
     assert site.runs["db"] == ONE
     assert codes(site.sim, key, "db") == []
@@ -116,7 +116,7 @@ def test_a_digest_that_was_rolled_back_is_held_for_all_until_there_is_a_newer_on
     assert site.sim.targets(first)["test"].outcome == "rolled_back"
     if site.sim.get(first).state == "halted":
         site.sim.act(first, "abort")
-    assert f"Images left: {APP} on " in " ".join(plan_words.describe(plan_of(site, **terms)))
+    assert f"Images not updated: {APP} on " in " ".join(plan_words.describe(plan_of(site, **terms)))
     second = site.patch(**terms)
     assert {target.outcome for target in site.sim.targets(second).values()} == {"nothing_to_do"}
     site.newest = THREE

@@ -173,7 +173,7 @@ def test_cve_fix_can_be_ordered_from_the_cli_and_the_console(
 
     page = f"/console/cves/{HOLE}"
     assert f'href="{page}/fix"' in console.get(page).text
-    assert f"Only the updates that close {HOLE} are installed." in console.get(f"{page}/fix").text
+    assert f"Only the updates that fix {HOLE} are installed." in console.get(f"{page}/fix").text
     submit(console, f"{page}/fix", f"{page}/fix")
     (started,) = fleet.get("/api/rollouts").json()["items"]
     assert (started["request"]["policy"]["cves"], started["request"]["versions"]) == ([HOLE], "tested")

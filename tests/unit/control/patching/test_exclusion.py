@@ -178,8 +178,8 @@ def test_a_change_says_who_is_patched_now_and_how_to_keep_both(sim: SimulatedFle
 def test_a_preview_does_not_say_that_an_exclusion_has_ended(sim: SimulatedFleet) -> None:
     said("schedule change week --exclude-vmid 110 --exclude vim")
     preview = said("schedule change week --rename other --exclude-vmid 111 --exclude curl --preview")
-    assert "would no longer leave out shop" in preview
-    assert "would no longer leave out vim" in preview
+    assert "would no longer exclude shop" in preview
+    assert "would no longer exclude vim" in preview
     assert "schedule change week --exclude-guest 110,111" in preview
 
 

@@ -44,6 +44,6 @@ def test_a_careful_rollout_begins_with_the_targets_that_have_waited_longest(nigh
         night.start(careful=True, rings=FROM_ONE, until=stamp(night.now + timedelta(seconds=700)))
         night.run(800)
     assert night.begun() == ["web1", "web2"]
-    said = "Missed by the last run, and so first in their ring: db1 and web1."
+    said = "Patched first in their ring, because the last run missed them: db1 and web1."
     assert said in plan_words.brief(plan(night, careful=True))
     assert [target.name for target in plan(night).rings[0].targets] == ["web1", "web2", "db1"]

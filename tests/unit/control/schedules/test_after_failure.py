@@ -49,7 +49,7 @@ def test_a_canary_that_its_own_package_breaks_delays_no_other_guest(fleet: Packa
     first = fleet.night()
     assert (fleet.begun()[0], fleet.pending()) == ("shop", {"shop": [*LIBS, "shop"]})
     assert commands(fleet) == ["nanny-ops hold add shop --guest 100 --reason '2 was rolled back on shop' --days 7"]
-    assert "Held back by nanny-ops: shop 2 on shop." in described(fleet)
+    assert "Held by nanny-ops: shop 2 on shop." in described(fleet)
     assert (first.count("Suspect"), "the next run holds back shop 2" in first) == (1, True)
     reports = [fleet.night(), fleet.night()]
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)
@@ -238,7 +238,7 @@ def test_the_preview_promises_only_what_the_agents_can_do(fleet: PackagedFleet) 
     def announce(node: str, features: set[str]) -> None:
         fleet.database.write_now(lambda tx: agent_store.change(tx, node, features=sorted(features)))
 
-    promises = ("the versions that the canary got", "restarted where that is safe", "in the same way after a reboot")
+    promises = ("the versions that the canary got", "restarted where that is safe", "is repeated after a reboot")
     newer = {RESTART_SERVICES, VERSIONS, WATCH}
     for node in ("pve1", "pve2"):
         announce(node, {*ANNOUNCED, *newer})
@@ -352,7 +352,7 @@ def test_the_night_after_a_broken_clone_holds_the_suspect_back_and_installs_the_
     fleet.publish("shop", breaks=("shop",))
     fleet.schedule(policy={"rehearse": True})
     first = fleet.night()
-    assert "Each container is tried on a clone first" in described(fleet)
+    assert "Each is tested on a clone first" in described(fleet)
     for text in ("On the clone: app.service has failed.", "Suspect: shop 2", "the next run holds back shop 2"):
         assert text in first
     assert "broke its clone." in described(fleet)

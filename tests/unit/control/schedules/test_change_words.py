@@ -11,6 +11,10 @@ def test_unchanged_clauses_are_left_out(sim):
     changed = said("schedule change two --max-rollbacks 3")
     assert "at most 3 rollbacks of a guest (was: " in changed
     assert "at most 8 rollbacks of a guest)." in changed
-    assert '"a lost function is undone" no longer applies.' in said("schedule change two --no-undo-losses")
-    assert "After a failure: a lost function is undone (added)." in said("schedule change two --undo-losses")
+    assert '"a failed web page or port causes a rollback" no longer applies.' in said(
+        "schedule change two --no-undo-losses"
+    )
+    assert "After a failure: a failed web page or port causes a rollback (added)." in said(
+        "schedule change two --undo-losses"
+    )
     assert "Save packages: no" in said("schedule change two --no-save-packages")

@@ -402,7 +402,7 @@ def test_a_proven_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: Pa
     spec = sim.database.read_now(lambda tx: order_store.find(tx, last)).request_as(PatchSpec)
     assert [one.reason for one in spec.held_back] == ["2 was in a failed patch of shop."]
     preview = cli("schedule", "preview", schedule).output
-    assert "Held back by nanny-ops: cart 2 on shop" in preview
+    assert "Held by nanny-ops: cart 2 on shop" in preview
     assert "In doubt" not in preview
     sim.publish("cart")
     sim.check()

@@ -279,7 +279,7 @@ def test_an_idle_canary_does_not_deny_the_updates_of_a_guest_in_doubt(lab: Homel
     lab.sleep_through(FIRST_NIGHT)
     preview = said("schedule preview week")
     assert canary.NO_FIT in preview
-    assert "An update that no canary got is installed" in preview
+    assert "Updates that no canary tested are installed" in preview
 
 
 def test_the_end_of_an_exclusion_is_shown(lab: Homelab, terminal: Terminal) -> None:
@@ -288,7 +288,7 @@ def test_the_end_of_an_exclusion_is_shown(lab: Homelab, terminal: Terminal) -> N
     assert "mail until 2026-02-02" in said("status")
     assert "until 2026-02-02" in said("schedule preview week")
     said("schedule skip week")
-    assert "Take care: mail. The exclusion ends" in said("schedule preview week")
+    assert "Caution: mail. The exclusion ends" in said("schedule preview week")
 
 
 def test_the_second_week_in_the_console(lab: Homelab, console: TestClient) -> None:

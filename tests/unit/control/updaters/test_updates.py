@@ -127,7 +127,7 @@ def test_a_release_that_was_rolled_back_waits_for_its_successor(site: Site) -> N
     site.check()
     site.patch(after_failure="continue")
     described = " ".join(plan_words.describe(plan_of(site, after_failure="continue")))
-    assert "Held back by nanny-ops: the application notes 1.1 on db" in described
+    assert "Held by nanny-ops: the application notes 1.1 on db" in described
     site.patch(after_failure="continue")
     assert site.started == ["db"]
     site.newest = "1.2"

@@ -19,7 +19,7 @@ READING = frozenset({"list", "ls", "show", "info", "describe", "status", "search
 
 def for_noun(root: Any, words: Sequence[str]) -> str:
     """Return a hint for a line whose first word is no command; ``root`` is the context of the program."""
-    if advice := _elsewhere(root, words):
+    if advice := vocabulary.NO_COMMAND.get(words[0].lower()) or _elsewhere(root, words):
         return advice
     own = words[1:] if words[0] in OTHER_PROGRAMS and words[1:] else words
     if hint := _hint(root, _meant(root, own), everyday_task.find(words)):
@@ -57,8 +57,8 @@ def _ways_back(rollback: Sequence[str]) -> str:
     """Return the way back that keeps the data, and then the corrected line of a rollback."""
     guest = next((word for word in rollback[2:3] if not word.startswith(("-", "snapshot-"))), "GUEST")
     return (
-        f"\nTo take one update back, and keep the data: {quoted('patch', 'downgrade', guest)}"
-        f"\nTo take a whole guest back, and lose its newer data: {quoted(*rollback)}"
+        f"\nTo downgrade one update, and keep the data: {quoted('patch', 'downgrade', guest)}"
+        f"\nTo roll back a whole guest, and lose its newer data: {quoted(*rollback)}"
     )
 
 
@@ -164,7 +164,7 @@ def for_package(ctx: Any, words: Sequence[str]) -> str:
     if not line:
         line = ["hold", "add", words[0], "--guest", "GUEST", "--reason", "REASON"]
     alone = quoted("guest", "exclude", "GUEST")
-    return f"To hold a package, write: {PROGRAM} {shown(*line)}\nTo leave a whole guest alone: {alone}"
+    return f"To hold a package, write: {PROGRAM} {shown(*line)}\nTo exclude a whole guest: {alone}"
 
 
 def for_options(ctx: Any, words: Sequence[str]) -> str:

@@ -35,24 +35,24 @@ _SCHEDULE = "schedule cron crontab timer window tonight"
 _UNDO = "undo revert restore rollback roll-back roll downgrade reset"
 _END = "remove rm delete del clear"
 _EXCLUDE = {
-    "leave one guest alone (--until is optional)": "guest exclude GUEST --until 2027-01-31",
+    "exclude one guest (--until is optional)": "guest exclude GUEST --until 2027-01-31",
     "keep a package at its version": "hold add PACKAGE --reason REASON",
 }
 _HOLD = {
     "hold a package on one guest": "hold add PACKAGE --guest GUEST --reason REASON",
     "hold it everywhere, until a date": "hold add PACKAGE --reason REASON --expires-at 2027-01-31",
-    "leave a whole guest alone": "guest exclude GUEST",
+    "exclude a whole guest": "guest exclude GUEST",
 }
 _RELEASE = {"release a held package": "hold remove PACKAGE", "let an excluded guest be patched": "guest include GUEST"}
-_SHOW_EXCLUDED = {"see the guests that are left alone": "status", "see the held packages": "hold list"}
+_SHOW_EXCLUDED = {"see the excluded guests": "status", "see the held packages": "hold list"}
 _PREVIEW = {
     "see what the next run will do, and when": "schedule preview SCHEDULE",
     "see all schedules": "schedule list",
 }
-_PENDING = {"see the pending updates": "updates", "check one guest, and change nothing": "patch GUEST --dry-run"}
+_PENDING = {"see the pending updates": "updates", "scan one guest for updates": "patch GUEST --dry-run"}
 _MOVE = {
     "skip the next run, for all its guests": "schedule skip SCHEDULE",
-    "leave out one date": "window change WINDOW --blackout 2027-01-31",
+    "skip one date": "window change WINDOW --blackout 2027-01-31",
     "pause all runs until a date": "schedule pause SCHEDULE --until 2027-01-31",
     "move all runs to another time": "schedule change SCHEDULE sun 04:00",
 }
@@ -68,7 +68,7 @@ TASKS = (
     Task(
         "heartbeat ping healthcheck healthchecks.io deadman watchdog kuma uptime-kuma",
         {
-            "have a monitor called (its URL is asked for)": "notification add NAME --heartbeat",
+            "send a heartbeat to a monitor (prompts for its URL)": "notification add NAME --heartbeat",
             "try it": "notification test NAME",
         },
         marks="--heartbeat list show test log remove",
@@ -85,7 +85,7 @@ TASKS = (
         "unpin",
         {
             "release a held package, with its apt pin": "hold remove PACKAGE",
-            "remove the apt pins without a hold from a guest": "order run unpin --guest GUEST --watch",
+            "remove the apt pins without a hold from a guest": "task run unpin --guest GUEST --watch",
         },
         marks="remove run",
     ),
@@ -102,7 +102,7 @@ TASKS = (
     Task(f"schedule + {_GUEST}", {"let an excluded guest be patched": "guest include GUEST", **_EXCLUDE}),
     Task(
         f"schedule + {_END}",
-        {"leave one guest alone": "guest exclude GUEST", "remove a whole schedule": "schedule remove SCHEDULE"},
+        {"exclude one guest": "guest exclude GUEST", "remove a whole schedule": "schedule remove SCHEDULE"},
     ),
     Task(
         "hold + edit change extend renew",
@@ -147,14 +147,14 @@ TASKS = (
     Task("unskip", {"undo a skip or a pause": "schedule resume SCHEDULE"}),
     Task(f"{_SCHEDULE} skip + undo", {"undo a skip or a pause": "schedule resume SCHEDULE"}),
     Task("postpone delay defer reschedule snooze vacation holiday", _MOVE, marks="skip pause"),
-    Task("skip pause", {"leave one guest alone": "guest exclude GUEST", **_MOVE}, marks="skip skip-ring pause"),
+    Task("skip pause", {"exclude one guest": "guest exclude GUEST", **_MOVE}, marks="skip skip-ring pause"),
     Task(f"{_SCHEDULE} + move shift until for cancel", _MOVE, marks="skip pause change"),
     Task("next when upcoming tonight plan preview", _PREVIEW),
     Task(
         _UNDO,
         {
-            "take one update back, and keep the data": "patch downgrade GUEST",
-            "take a whole guest back, and lose its newer data": "snapshot rollback GUEST",
+            "downgrade one update, and keep the data": "patch downgrade GUEST",
+            "roll back a whole guest, and lose its newer data": "snapshot rollback GUEST",
             "see its snapshots": "snapshot list --guest GUEST",
         },
     ),
@@ -174,7 +174,7 @@ TASKS = (
     Task(
         "log journal journalctl output diff changelog",
         {"read the output of a guest's last patch": "patch log GUEST", "see what it changed": "patch show GUEST"}
-        | {"read the last run": "report", "have the logs of a guest's services searched": "investigate GUEST --watch"},
+        | {"read the last run": "report", "search the logs of a guest's services": "investigate GUEST --watch"},
     ),
     Task("history report last latest previous yesterday today since result summary", _HISTORY),
     Task(
@@ -190,7 +190,7 @@ TASKS = (
         _NOTIFY,
         {
             "get the report by mail": "notification add NAME --mail ADDRESS",
-            "use push, chat or a webhook (its URL is asked for)": "notification add NAME",
+            "use push, chat or a webhook (prompts for its URL)": "notification add NAME",
         },
     ),
     Task(
@@ -202,8 +202,8 @@ TASKS = (
         "mute silence ack dismiss",
         {"silence a problem": "finding mute FINDING", "see the problems": "finding list"},
     ),
-    Task("seen acknowledge", {"take a guest's item off the overview": "status --seen GUEST"}, marks="--seen"),
-    Task("retry again rerun redo", {"patch a guest again": "patch GUEST", "see what is held back": "hold list"}),
+    Task("seen acknowledge", {"hide a guest's entry in the overview": "status --seen GUEST"}, marks="--seen"),
+    Task("retry again rerun redo", {"patch a guest again": "patch GUEST", "see the held packages": "hold list"}),
     Task(
         "dist-upgrade do-release-upgrade trixie bookworm",
         {"see whether a guest is ready for the next release": "release-upgrade check GUEST"},

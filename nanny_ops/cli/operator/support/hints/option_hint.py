@@ -49,7 +49,7 @@ MISPLACED = {
         "'nanny-ops report --list' lists the reports, and 'nanny-ops report ID' shows one; --last-run is the last run.",
     ),
     "schedule add": {"--cron": "Give the time after the name, as in 'nanny-ops schedule add nightly \"0 2 * * *\"'."},
-    "release-upgrade run": {"--dry-run": "'nanny-ops release-upgrade check GUEST' looks first."},
+    "release-upgrade run": {"--dry-run": "'nanny-ops release-upgrade check GUEST' checks readiness first."},
     "notification add": {ANY_OPTION: _BY_URL, "--url": _BY_URL},
     "updates list": {
         **dict.fromkeys(
@@ -146,7 +146,7 @@ def _for_skipped_day(ctx: Any, words: Sequence[str]) -> str:
         return ""
     command = quoted("window", "change", "WINDOW", *(word for day in days for word in ("--blackout", day)))
     return (
-        f"It skips only the next run. To leave out a date, add a blackout: {command}. "
+        f"It skips only the next run. To skip a date, add a blackout: {command}. "
         "A schedule's own window has its name; 'nanny-ops window list' shows all."
     )
 

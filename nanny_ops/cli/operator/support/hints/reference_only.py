@@ -10,6 +10,7 @@ COMMANDS = {
     "rollout start": "patch --all",
     "rollout plan": "patch --all --dry-run",
     "order run": "patch GUEST",
+    "task run": "patch GUEST",
     "reboot run": "reboot GUEST",
     "node patch plan": "node patch NODE --dry-run",
 }

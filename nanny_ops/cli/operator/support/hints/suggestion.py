@@ -11,7 +11,7 @@ from nanny_ops.cli.terminal.value_format import join_first
 #: Maximum number of options in a hint.
 MAX_LISTED = 10
 #: The arguments that name a guest, where a word such as ``security`` or ``all`` would not be found.
-GUEST_ARGUMENTS = frozenset({"TARGET", "GUEST", "ORDER", "GUEST|SNAPSHOT"})
+GUEST_ARGUMENTS = frozenset({"TARGET", "GUEST", "TASK", "GUEST|SNAPSHOT"})
 #: Words that join the parts of a sentence, and name nothing.
 JOINING = frozenset({"until", "for", "on", "from", "to", "in", "and"})
 

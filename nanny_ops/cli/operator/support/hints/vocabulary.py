@@ -108,15 +108,28 @@ COMMANDS = _table(
         "search find": "package find",
     }
 )
+#: The advice for words that are typed as a command, but whose job no command of ``nanny-ops`` does.
+NO_COMMAND = {
+    "demo": (
+        "\nTo start the demo: 'python -m nanny_ops.lab.demo', with the Python that runs nanny-ops"
+        "\nIn a clone of the repository: './run demo'"
+    ),
+    **dict.fromkeys(
+        ("uninstall", "deinstall"),
+        "\nTo remove the agent from a node, run there: 'nanny-agent leave'"
+        "\nTo uninstall everything, run 'nanny-agent leave --cluster' on a node, and then destroy the control plane's "
+        "container. See 'Remove a node, or everything' in docs/install.md.",
+    ),
+}
 #: By noun and verb: what to do for a verb that the noun lacks, where no word leads there.
 ELSEWHERE = {
     **dict.fromkeys(
         (("release", "check"), ("release", "run"), ("release", "upgrade")),
-        "'release' has the releases of the agent; for those of Debian, use 'nanny-ops release-upgrade check' or 'run'.",
+        "'release' manages releases of the agent; for Debian releases, use 'nanny-ops release-upgrade check' or 'run'.",
     ),
     **dict.fromkeys(
         (("snapshot", "add"), ("snapshot", "create"), ("snapshot", "take")),
-        "'nanny-ops patch GUEST' makes a snapshot before it installs; make others in Proxmox VE.",
+        "'nanny-ops patch GUEST' takes a snapshot before it installs updates; take other snapshots in Proxmox VE.",
     ),
     **dict.fromkeys(
         (("snapshot", "remove"), ("snapshot", "rm"), ("snapshot", "delete")),
@@ -127,11 +140,12 @@ ELSEWHERE = {
         "'nanny-ops patch GUEST --images' updates the images of a guest.",
     ),
     **dict.fromkeys(
-        (("updates", "check"), ("updates", "refresh")), "'nanny-ops patch GUEST --dry-run' checks a guest now."
+        (("updates", "check"), ("updates", "refresh")),
+        "'nanny-ops patch GUEST --dry-run' scans a guest for updates now.",
     ),
     **dict.fromkeys(
         (("node", "add"), ("agent", "add"), ("agent", "install"), ("cluster", "add"), ("guest", "add")),
-        "'nanny-ops join' prints the command that joins a node; its guests are found by themselves.",
+        "'nanny-ops join' prints the command that joins a node; its guests are discovered automatically.",
     ),
     ("guest", "updates"): "'nanny-ops patch GUEST --dry-run' lists the updates of one guest.",
     **dict.fromkeys((("node", "remove"), ("node", "leave")), "Run 'nanny-agent leave' on that node."),

@@ -33,7 +33,7 @@ def test_each_check_is_printed_when_it_ends(capsys: pytest.CaptureFixture[str]) 
 
 def test_slow_checks_are_left_to_the_console(capsys: pytest.CaptureFixture[str]) -> None:
     assert followed((AGENT, WAITING))
-    assert "1 more check is to come" in capsys.readouterr().out
+    assert "1 more update check is pending" in capsys.readouterr().out
 
 
 def test_minor_problems_count_as_faults_only_on_request() -> None:

@@ -32,8 +32,8 @@ def test_hold_change_prints_affected_and_unaffected_orders(capsys: pytest.Captur
     told = capsys.readouterr()
     assert told.out == ""
     assert told.err == (
-        "It counts at once: each of 2 orders that wait leaves nginx.\n"
-        "Too late for patch-1, an apply on lxc:100 that is already running.\n"
+        "The change applies immediately: each of 2 waiting tasks skips nginx.\n"
+        "Too late for patch-1, a patch on lxc:100 that is already running.\n"
     )
     hold.print_affected_orders(replace(MADE, reaches=0), "leaves")
     assert capsys.readouterr().err == ""

@@ -75,7 +75,7 @@ def test_the_example_of_the_manual(run: Run, fleet: TestClient) -> None:
     page = (ROOT / "docs" / "schedules.md").read_text()
     line, shown = re.search(r"\$ nanny-ops schedule (add all-guests .*?)\n(.*?)```", page, re.DOTALL).groups()
     steps = run(f"{line} --preview").stdout.splitlines()[1:]
-    assert "- A snapshot is made: wiki and web1." in steps
+    assert "- A snapshot is taken: wiki and web1." in steps
     assert fleet.get("/api/windows").json()["total"] == 0
     assert run(line).stdout == shown
     assert run("preview all-guests").stdout.splitlines()[1:] == steps

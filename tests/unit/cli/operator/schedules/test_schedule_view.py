@@ -2,12 +2,14 @@
 
 import json
 from contextlib import nullcontext
+from dataclasses import replace
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
 from typer.testing import CliRunner
 
+from nanny_ops.cli.operator.maintenance import maintenance_view
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
@@ -51,3 +53,16 @@ def test_a_partial_run_is_listed_without_its_report_too(client: Any) -> None:
 def test_programs_still_read_partial(client: Any) -> None:
     assert json.loads(runs("--json"))[0]["result"] == "partial"
     client.report.assert_not_called()
+
+
+@pytest.mark.parametrize("needs_attention", [True, False])
+def test_watched_maintenance_says_last_whether_something_needs_attention(
+    client: Any, monkeypatch: pytest.MonkeyPatch, needs_attention: bool
+) -> None:
+    client.run_schedule.return_value.last_run = replace(RUN, rollout_id="", maintenance_id="maintenance-1")
+    client.report.return_value = Mock(needs_attention=needs_attention)
+    monkeypatch.setattr(maintenance_view, "follow", Mock())
+    done = CliRunner().invoke(schedule.app, "run week --watch", catch_exceptions=False)
+    assert done.exit_code == 0
+    assert "Report: nanny-ops report occurrence-1" in done.stdout
+    assert done.output.splitlines()[-1].startswith("Something needs attention.") == needs_attention

@@ -72,8 +72,8 @@ def test_arguments_that_do_not_fit_are_in_the_whole_help() -> None:
 
 def test_the_help_of_a_schedule_has_its_careful_defaults() -> None:
     shown = " ".join(CliRunner().invoke(operator.app, ["schedule", "add", "--help-all"]).output.split())
-    assert "A careful schedule has 8." in shown
-    assert "A careful schedule has continue." in shown
+    assert "With a TIME or --careful, the default is 8." in shown
+    assert "With a TIME or --careful, the default is continue." in shown
 
 
 def test_commands_with_json_also_have_wide() -> None:

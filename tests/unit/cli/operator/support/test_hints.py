@@ -17,7 +17,9 @@ __all__ = ["run"]
     [
         ("list guests", "'nanny-ops guest list'"),
         ("vms", "'nanny-ops guest list'"),
-        ("unpin web1", "'nanny-ops order run unpin --guest GUEST --watch'"),
+        ("unpin web1", "'nanny-ops task run unpin --guest GUEST --watch'"),
+        ("demo", "'python -m nanny_ops.lab.demo'"),
+        ("uninstall", "'nanny-agent leave --cluster'"),
         ("hold unpin nginx", "'nanny-ops hold remove nginx'"),
         ("web1 patch", "'nanny-ops patch web1'"),
         ("update web1", "'nanny-ops patch web1'"),

@@ -1,0 +1,47 @@
+"""``nanny-ops task``: the tasks of nanny-ops, which the API calls orders, and the failed tasks of Proxmox VE.
+
+``task list`` was released as the list of Proxmox VE's failed tasks, so the list of nanny-ops is ``task history``.
+"""
+
+from typing import Annotated
+
+import typer
+
+from nanny_ops.cli.operator.fleet import proxmox
+from nanny_ops.cli.operator.fleet.detail import show_detail
+from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.short_id import prefix_callback
+from nanny_ops.cli.terminal.table import AsJson
+from nanny_ops.errors import NotFound
+
+app = Noun("Tasks of nanny-ops, such as patches and reboots, and failed Proxmox VE tasks.")
+Name = Annotated[str, typer.Argument(metavar="TASK", help="Id, unique id prefix, or the UPID of a Proxmox VE task.")]
+
+
+def show_task(name: Name, as_json: AsJson = False) -> None:
+    """Show a task of nanny-ops, or a failed Proxmox VE task."""
+    # Proxmox VE's tasks come first, so that a prefix that scripts use does not become ambiguous.
+    try:
+        key = prefix_callback("proxmox/tasks")(name)
+        with connect() as client:
+            found = client.inventory_item("tasks", key)
+    except NotFound:
+        try:
+            order.show_order(prefix_callback("orders")(name), as_json=as_json)
+        except NotFound:
+            raise NotFound(
+                f"There is no task '{name}'. 'nanny-ops task history' lists the tasks of nanny-ops, and "
+                "'nanny-ops task list' the failed Proxmox VE tasks."
+            ) from None
+    else:
+        show_detail(found, as_json=as_json)
+
+
+app.command("history")(order.list_orders)
+app.command("show")(show_task)
+app.command("watch")(order.watch_order)
+app.command("cancel")(order.cancel)
+app.command("run")(order.run)
+app.command("list")(proxmox.list_tasks)
