@@ -40,7 +40,7 @@ def test_questions_have_the_names(fleet: TestClient, plain_log: None) -> None:
         "guests/guest-102": "db1 (102 on pve1)",
         "agents/a1": "pve1 (a1)",
         f"users/{user}": "op@example.com",
-        f"orders/{place_patch(fleet, 'apply')}": "patch order of web1",
+        f"orders/{place_patch(fleet, 'apply')}": "patch task of web1",
     }.items():
         asked = questions(admin, admin.get(f"/console/{path}").text)
         assert asked, path

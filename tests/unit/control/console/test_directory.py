@@ -40,7 +40,7 @@ def test_a_viewer_is_not_offered_what_needs_another_role(fleet: TestClient, plai
     viewer = sign_in_as(fleet, "viewer")
     assert "/console/audit" not in found(viewer, "audit")
     assert "/console/guests" not in found(viewer, "reboot a guest")
-    assert found(viewer, "csv orders")[0].startswith("/console/orders")
+    assert found(viewer, "csv tasks")[0].startswith("/console/orders")
 
 
 def test_every_page_names_a_heading_that_the_manual_has() -> None:

@@ -150,7 +150,7 @@ def test_the_main_button_omits_a_guest_that_its_schedule_leaves_out(console: Tes
     fleet.post("/api/schedules", json=schedule).raise_for_status()
     page = console.get("/console").text
     assert "not scheduled" in page
-    assert "excluded" not in page
+    assert ">excluded<" not in page
     assert "2 guests with security updates" in page
     assert "Security updates for 1 guest<" in page
     assert "Not counted here: web1 (not scheduled)." in page

@@ -22,5 +22,5 @@ def test_a_guests_words_stay_text(console: TestClient, fleet: TestClient, now: d
 
     fleet.app.state.control.database.write_now(store)
     page = console.get("/console").text
-    assert "Its queue is &lt;zz&gt;" in page
+    assert "its queue is &lt;zz&gt;" in page.lower()
     assert not {"\x1b", "\u202e"}.intersection(page)

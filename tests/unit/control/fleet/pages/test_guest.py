@@ -18,7 +18,7 @@ def test_every_kind_of_guest_has_a_page(console: TestClient) -> None:
         102: "Start for a dry run",
         103: "destroyed",
         104: "template",
-        105: "No agent runs",
+        105: "no agent runs on its node",
         106: "Virtual machine",
         107: "status of this guest is unknown",
     }.items():

@@ -90,7 +90,7 @@ def test_the_review_lists_the_updates_where_patches_are_not_allowed(console: Tes
     control.database.write_now(lambda tx: policies.ingest(tx, HostAgent("a1", TEAM, "pve1"), policy, control.clock()))
     page = console.get(review_of_web1(console, fleet)).text
     assert "zlib" in page
-    assert "web1: It is not patched." in page
+    assert "web1: The guest is not patched." in page
     assert "nothing to install" not in page
 
 

@@ -31,7 +31,7 @@ def test_a_pattern_without_a_known_package_is_held_with_a_hint(console: TestClie
 def test_the_list_adds_changes_and_releases(console: TestClient, fleet: TestClient) -> None:
     page, path = "/console/holds", "/api/package-exceptions?active=true"
     added = submit(console, page, page, package="nginx", reason="a", tag="Web").text
-    assert "The hold of nginx for the tag web ends" in questions(console, added)[0]
+    assert "The hold of nginx for the tag web is removed" in questions(console, added)[0]
     body = {"package": "zlib", "reason": "b", "scope": "guest", "guest_id": "guest-100"}
     old = fleet.post("/api/package-exceptions", json=body | {"expires_at": "2030-01-07T12:00:00Z"}).json()
     assert "The hold of zlib for web1 ends" in " ".join(questions(console, console.get(page).text))
