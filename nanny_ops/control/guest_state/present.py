@@ -160,7 +160,7 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
         machine=machine,
         tone="warn" if today.is_urgent else "bad",
         title=f"{machine.name}: {own.words}",
-        record=_printable(told.as_record().replacing(own.words)),
+        record=_printable(told.overview().replacing(own.words)),
         path=machine.path,
         at=today.failed_at,
         causes=frozenset([f"{told.order_id} {today.failed_at.isoformat()}"]),
