@@ -53,9 +53,9 @@ def compose(tx: Tx, due: Due, settings: Settings, now: datetime) -> Message:
     path = f"/console/cve-report?since={days[:10]}&until={days[-10:]}"
     files = _files(report) if due.target.type == "apprise" else {}
     attached = {name: content.decode() for name, content in files.items() if len(content) <= MAX_FILE}
-    notes = [f"{name} is too large for a mail; get it in the console." for name in files if name not in attached]
+    notes = [f"{name} is too large for an e-mail; download the file in the console." for name in files if name not in attached]
     doubts = [ReportItem(name=text) for text in (*summary.warnings, *notes)]
-    sections = {"Open at the end of the period": _open(report), "What this report cannot tell": doubts}
+    sections = {"Open at the end of the period": _open(report), "Limitations of this report": doubts}
     made = message.of_sections(
         "cve.report",
         stamp(now),
@@ -96,7 +96,7 @@ def _open(report: CveReport) -> list[ReportItem]:
             place=f"{first.package}, {'exploited' if first.exploited else first.severity}",
             status=STATUS_WORDS[first.status],
             tone="bad" if first.status == "overdue" else "warn",
-            lines=[f"On {first_of(sorted({one.name for one in (first, *others)}), NAMED)}"],
+            lines=[f"Affects {first_of(sorted({one.name for one in (first, *others)}), NAMED)}"],
             path=f"/console/cves/{first.cve}",
         )
         for first, *others in groups.values()

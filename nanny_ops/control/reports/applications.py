@@ -8,16 +8,16 @@ from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.views.updater import ApplicationStatus
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
-HOW_TO_UPDATE = "A patch or a schedule with --updaters runs their updaters."
-HOW_TO_ASK = "The setting application_checks lets the control plane look for newer versions."
+HOW_TO_UPDATE = "To update applications, add --updaters to the patch or the schedule."
+HOW_TO_ASK = "To check applications for newer versions, enable the setting application_checks."
 
 
 def left(rows: Iterable[UpkeepRow | None]) -> Iterator[ReportItem]:
-    """Yield one item for the old applications, and one for those that may be old, lest they pass as up to date."""
+    """Yield items for outdated and for unchecked applications, so that they are not taken as up to date."""
     found = [(row, item) for row in rows if row for item in row.applications]
     for row, item in found:
         if not item.is_understood:
-            yield ReportItem(name=f"The updater of {row.name} is not understood", lines=[item.reason])
+            yield ReportItem(name=f"The updater of {row.name} is not supported", lines=[item.reason])
     found = [(row, item) for row, item in found if item.is_understood]
     if old := [_named(row, item) for row, item in found if item.state == "pending"]:
         name = f"{counted(len(old), 'application')} not updated: {first_of(old, NAMED)}"

@@ -18,8 +18,7 @@ from nanny_ops.protocol.verdict import PASSED
 
 #: Runs without a patch after which a target is named, and the targets and CVEs that a line names.
 RUNS, NAMED = 3, 10
-BEHIND = f"Not patched for {RUNS} runs or more."
-ADVICE = "Remove the cause, or leave it out of the schedule."
+BEHIND = f"not patched in the last {RUNS} runs"
 
 
 def overdue_cves(tx: Tx, reader: Person, settings: Settings, now: datetime) -> Iterator[ReportItem]:
@@ -30,7 +29,7 @@ def overdue_cves(tx: Tx, reader: Person, settings: Settings, now: datetime) -> I
             name=f"{counted(len(found), 'CVE is', 'CVEs are')} overdue",
             tone="warn",
             lines=[first_of(names, NAMED)],
-            advice=f"'nanny-ops cve show {found[0].cve}' says where it is open, and why.",
+            advice=f"'nanny-ops cve show {found[0].cve}' lists the affected hosts and guests.",
             path="/console/cve-report?status=overdue",
         )
 
@@ -59,10 +58,10 @@ def unpatched(found: Sequence[ReportTarget]) -> Iterator[ReportItem]:
     if found:
         number = guests_and_hosts(len(found), sum(item.target == "host" for item in found))
         yield ReportItem(
-            name=f"Not patched for {RUNS} runs or more: {number}",
+            name=f"Not patched in the last {RUNS} runs: {number}",
             tone="warn",
             lines=[first_of([item.name for item in found], NAMED)],
-            advice="Remove the causes that this report names, or exclude them from the schedule.",
+            advice="Fix the causes that this report lists, or exclude the guests and hosts from the schedule.",
         )
 
 

@@ -26,7 +26,7 @@ Cautions = dict[tuple[tuple[str, str], Caution], str]
 
 def items(tx: Tx, subject: Subject, found: Cautions, rows: Sequence[UpkeepRow]) -> Iterator[ReportItem]:
     """Yield the items for the cautions of a report, and for the patch status of its targets."""
-    yield from _by_text("Failed service", _with_code(found, ALREADY_FAILED))
+    yield from _by_text("Service failed before the patch", _with_code(found, ALREADY_FAILED))
     yield from _by_text("Failing hook", _with_code(found, REFRESH_HOOK))
     yield from _by_text("Automatic updates", _untold(tx, subject, _with_code(found, AUTOMATIC_UPDATES)))
     if pinned := [row for row in rows if row.pinned]:
@@ -76,7 +76,7 @@ def _by_text(label: str, found: Cautions) -> Iterator[ReportItem]:
     for text, names in groups[:MAX_TEXTS]:
         yield ReportItem(name=f"{label} on {first_of(names, NAMED)}", lines=[text])
     if others := sorted({name for _, names in groups[MAX_TEXTS:] for name in names}):
-        yield ReportItem(name=f"{label} on {first_of(others, NAMED)}", lines=["The order of each has the details."])
+        yield ReportItem(name=f"{label} on {first_of(others, NAMED)}", lines=["The task of each guest or host has the details."])
 
 
 def _grouped(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, list[str]]]:

@@ -20,7 +20,7 @@ SECTIONS = {
     "Overdue": ("overdue",),
     "Open": ("open",),
     "Accepted": ("accepted",),
-    "Ended without proof of a fix": ("not_covered", "gone", "withdrawn"),
+    "Closed without a confirmed fix": ("not_covered", "gone", "withdrawn"),
     "Closed": ("late", "fixed", "removed"),
 }
 TONES = {"overdue": "bad", "open": "warn", "late": "warn", "fixed": "ok", "removed": "ok"}

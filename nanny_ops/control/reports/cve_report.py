@@ -177,14 +177,14 @@ def _verdict(counts: Mapping[Status, int], total: int, gaps: Sequence[CveGap]) -
 def _warnings(tx: Tx, person: Person, settings: Settings, period: Period, now: datetime, cve: str) -> Iterator[str]:
     yield from advisory_query.coverage(tx, person, now).warnings
     if cve and not advisory_query.show(tx, person, cve, now)[0].listed:
-        yield f"No feed lists {cve}. It may be too new, or the id may be wrong."
+        yield f"No feed lists {cve}. It may be too new, or the ID may be wrong."
     first = history_store.first_seen(tx, person.teams)
     if first is None:
         yield "There are no records, so it is not known whether advisories were matched during the period."
     elif first.date() > period.since.date():
-        yield f"The records begin on {first.date()}; nothing is known of the time before."
+        yield f"The records begin on {first.date()}; there is no data for the time before."
     if (days := settings.operation_retention_days) and now - period.since > timedelta(days=days):
-        yield f"Vulnerabilities that were closed more than {counted(days, 'day')} ago have been deleted."
+        yield f"Vulnerabilities that were closed more than {counted(days, 'day')} ago were deleted."
 
 
 def _kind(target: str) -> str:

@@ -23,7 +23,7 @@ def items(tx: Tx, team_id: str, patches: Sequence[Child]) -> Iterator[ReportItem
     if closed := [row for row in found if row.closed_as == "fixed"]:
         yield replace(_item(closed), status="closed", tone="ok")
     if waiting := [row for row in found if row.closed_at is None]:
-        advice = "The old code may still run. 'nanny-ops cve show CVE' says what to restart."
+        advice = "Services may still run the vulnerable version. 'nanny-ops cve show CVE' lists what to restart."
         yield replace(_item(waiting), status=STILL_OPEN, tone="warn", advice=advice)
     # Matching follows a patch within minutes, but a message may be sent before.
     began = {patch.place: patch.started_at for patch in patches if patch.started_at}
@@ -39,10 +39,10 @@ def items(tx: Tx, team_id: str, patches: Sequence[Child]) -> Iterator[ReportItem
 def brief(item: ReportItem) -> ReportItem:
     """Return one of these items as a line of the summary."""
     if not item.status:
-        return replace(item, name="The CVEs of some patches are not evaluated yet", lines=[])
+        return replace(item, name="The CVE status after some patches is not evaluated yet", lines=[])
     if item.status == STILL_OPEN:
-        return replace(item, name=f"Open until a restart: {item.name}", status="", lines=[], advice="")
-    return replace(item, name=f"Closed: {item.name}", status="", lines=[])
+        return replace(item, name=f"Fix installed, restart required: {item.name}", status="", lines=[], advice="")
+    return replace(item, name=f"Fixed: {item.name}", status="", lines=[])
 
 
 def _item(rows: Sequence[Exposure]) -> ReportItem:

@@ -5,19 +5,13 @@ from collections.abc import Iterator, Sequence
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.store import Child
-from nanny_ops.control.reports.target_item import NAMED, place_of
-from nanny_ops.protocol.report import ReportItem, ReportTarget
+from nanny_ops.control.reports.target_item import NAMED
+from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 #: As in ``ImageUpdate.why``: the patch has got the registry's answer, or there is nothing to ask.
 _SETTLED = ("", "current", "pinned", "built", "stopped")
-
-
-def left(item: ReportTarget, row: UpkeepRow, path: str) -> ReportItem:
-    """Return the item of a guest whose packages are up to date, but not its images."""
-    status = "image updates" if row.images and row.images.pending else "unknown"
-    return ReportItem(name=item.name, place=place_of(item), status=status, lines=[row.why], path=path)
 
 
 def unchecked(tx: Tx, children: Sequence[Child], rows: Sequence[UpkeepRow]) -> Iterator[ReportItem]:
@@ -34,4 +28,5 @@ def unchecked(tx: Tx, children: Sequence[Child], rows: Sequence[UpkeepRow]) -> I
     if names := sorted(name for _, name in guests):
         part = "Some" if any(orders[order_id] in guests for order_id in pulled) else "The"
         name = f"{part} container images of {counted(len(names), 'guest')} are not checked for updates"
-        yield ReportItem(name=name, lines=[first_of(names, NAMED)], advice="'nanny-ops image enable' switches that on.")
+        advice = "To check images for updates, run 'nanny-ops image enable'."
+        yield ReportItem(name=name, lines=[first_of(names, NAMED)], advice=advice)

@@ -42,5 +42,5 @@ def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
 def unread(tx: Tx, team_id: str) -> Iterator[ReportItem]:
     """Yield one item for the targets whose last regression check was incomplete."""
     if found := story.unread(tx, [team_id]):
-        name = f"The last regression check was incomplete on {first_of(list(found), notes.NAMED)}"
+        name = f"The last monitoring check was incomplete on {first_of(list(found), notes.NAMED)}"
         yield ReportItem(name=name, lines=[f"{target}: {why}" for target, why in found.items()][: notes.NAMED])

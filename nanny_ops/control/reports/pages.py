@@ -72,7 +72,7 @@ def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
     if not targets:
         state = subject.state or (subject.run.state if subject.run else "")
         if state == "lost":
-            return ListedResult("warn", "its report is lost")
+            return ListedResult("warn", "report lost")
         is_trouble = state in {"missed", "blocked", "failed", "halted"}
         return ListedResult("bad", state) if is_trouble else ListedResult("plain", "nothing was patched")
     targets.sort(key=lambda item: verdicts.LEVELS.index(verdict_of(item).level))

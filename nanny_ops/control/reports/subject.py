@@ -50,6 +50,19 @@ class Subject:
         """Return the ID of the parent, empty if there is none."""
         return self.parent.id if self.parent else ""
 
+    @property
+    def label(self) -> str:
+        """Return the kind of work with its name, such as ``Patch run "weekly"``."""
+        if self.parent is not None and self.parent.kind == "maintenance":
+            return f'Node maintenance "{self.name}"' if self.run else f"Maintenance of {self.name}"
+        return f'{"Update check" if self.is_update_check else "Patch run"} "{self.name}"'
+
+    @property
+    def is_update_check(self) -> bool:
+        """Return whether the work is a rollout that installs nothing."""
+        parent = self.parent
+        return parent is not None and parent.kind == "rollout" and request_of(parent).policy.mode == "dry-run"
+
 
 def get(tx: Tx, person: Person, key: str, now: datetime) -> Subject:
     """Return a run by its ID or that of its parent, or a parent without a schedule. Raises NotFound."""

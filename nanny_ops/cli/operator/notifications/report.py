@@ -21,9 +21,9 @@ SEARCHED = 500
 
 @app.command()
 def report(
-    which: Annotated[str, typer.Argument(help="Name of a schedule or rollout, or an ID; else the newest.")] = "",
-    last_run: Annotated[bool, typer.Option("--last-run", help="The newest that is not of a single patch.")] = False,
-    full: Annotated[bool, typer.Option("--full", help="Every target by itself, with its packages.")] = False,
+    which: Annotated[str, typer.Argument(help="Name or ID of a run; default: the newest report.")] = "",
+    last_run: Annotated[bool, typer.Option("--last-run", help="Skip the reports of single patches.")] = False,
+    full: Annotated[bool, typer.Option("--full", help="List each guest and host with its packages.")] = False,
     listing: Annotated[bool, typer.Option("--list", help="List the reports instead.")] = False,
     limit: Limit = 50,
     as_json: AsJson = False,
@@ -52,10 +52,10 @@ def _find(client: Client, which: str, *, last_run: bool) -> str:
         )
         return next((one.id for one in fits), which)
     if (run := last_night(listed)) is None:
-        raise NotFound("There is no report yet. Each run of a schedule has one; see 'nanny-ops schedule list'.")
+        raise NotFound("There is no report yet. Each run of a schedule creates a report; see 'nanny-ops schedule list'.")
     if last_run:
         return run.id
     latest = newest(listed) or run
     if run.id != latest.id:
-        typer.echo(printable(f"This is a single patch; --last-run shows the report of {run.name}."), err=True)
+        typer.echo(printable(f"This report is about a single patch; --last-run shows the report of {run.name}."), err=True)
     return latest.id

@@ -1,0 +1,127 @@
+"""The items of a report about the run as a whole: why it stopped, how to continue, and what a maintenance left."""
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.maintenance import guest
+from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.reports.subject import Subject
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules import work
+from nanny_ops.protocol import result_record
+from nanny_ops.protocol.maintenance import MaintenanceNode
+from nanny_ops.protocol.report import ReportItem
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.verdict import Tone
+
+
+class Stop(NamedTuple):
+    """How a report describes a state. An action may contain ``{kind}``, ``{id}`` and ``{schedule}``."""
+
+    word: str
+    tone: Tone
+    planned: str = ""
+    actions: tuple[str, ...] = ()
+
+
+_RUN_NOW = "to start the schedule now, run 'nanny-ops schedule run {schedule}'"
+_ABORTS = {
+    "rollout": "to cancel the remaining patches, run 'nanny-ops rollout abort {id}'",
+    "maintenance": "to migrate all guests back and end the maintenance, run 'nanny-ops maintenance abort {id}'",
+}
+_RESUME = ("to continue, run 'nanny-ops {kind} resume {id}'", "{abort}")
+_WAITS = "no further patch starts until you resume or abort the {kind}"
+#: The states of a run or its parent that need attention.
+STOPS = {
+    "missed": Stop("missed", "bad", "the schedule runs again in its next window", (_RUN_NOW,)),
+    "lost": Stop("", "warn", actions=("run 'nanny-ops patch list' to see the results that the agents delivered",)),
+    "blocked": Stop("blocked", "bad", "no patch starts until you resume or abort the earlier {kind}", _RESUME),
+    "failed": Stop("failed", "bad", actions=("fix the cause of the failure",)),
+    "halted": Stop("halted", "bad", f"{_WAITS}, not even in a later window", _RESUME),
+    "paused": Stop("paused", "warn", _WAITS, _RESUME),
+    "awaiting_approval": Stop(
+        "awaits approval", "warn", actions=("to review and approve the plan, run 'nanny-ops rollout approve {id}'",)
+    ),
+    "expired": Stop("not approved", "bad", actions=("approve the next plan before its window opens",)),
+    "aborted": Stop("aborted", "warn"),
+}
+#: Replaces the advice to resume, if the next run takes the place of the halted run.
+CONTINUES = "the next scheduled run continues without the failed guests and updates"
+_STEPS = {
+    "plan": "planning",
+    "scan": "the update check",
+    "check": "the checks before the migration",
+    "evacuate": "the migration of its guests",
+    "confirm": "the checks before the patch",
+    "patch": "the patch",
+    "reboot": "the reboot",
+    "settle": "the checks after the patch",
+    "restore": "the return of its guests",
+    "verify": "the final checks",
+}
+
+
+def items(tx: Tx, subject: Subject, *, is_explained: bool) -> Iterator[ReportItem]:
+    """Yield what stopped the run; ``is_explained`` if the item of a guest or host states the cause of a halt."""
+    parent, run = subject.parent, subject.run
+    path = f"/console/{parent.kind}s/{parent.id}" if parent else f"/console/schedules/{run and run.schedule_id}"
+    state, reason = (run.state, run.reason) if run and run.state in STOPS else (subject.state, "")
+    cause = parent.reason if parent and not is_explained else ""
+    failure = [reason or cause]
+    if parent is not None and state == "blocked":
+        failure = [f"the {parent.kind} of an earlier window is {subject.state}", cause]
+    nodes = maintenance_store.progress_of(parent).nodes if parent and parent.kind == "maintenance" else []
+    if state in STOPS:
+        record = _record(tx, subject, STOPS[state]).adding(status=_node_states(nodes))
+        record = record.adding(failure=failure) if STOPS[state].tone == "bad" else record.adding(status=failure)
+        yield ReportItem(name=subject.label, tone=STOPS[state].tone, path=path).with_record(record)
+    elif parent and parent.kind == "rollout" and rollout_store.get(tx, parent.id).reason_code == "no_window":
+        record = result_record.of("blocked", failure=failure)
+        yield ReportItem(name=subject.label, tone="bad", path=path).with_record(record)
+    yield from _left_by_maintenance(tx, nodes, path)
+
+
+def _record(tx: Tx, subject: Subject, stop: Stop) -> ResultRecord:
+    parent = subject.parent
+    if subject.schedule and parent and work.is_replaced(tx, subject.schedule, parent):
+        stop = stop._replace(planned=CONTINUES, actions=(_RUN_NOW,))
+    values = _placeholders(parent) | {"schedule": subject.run.schedule_id if subject.run else ""}
+    if subject.schedule and subject.schedule.name.replace("-", "").replace("_", "").isalnum():
+        values["schedule"] = subject.schedule.name  # such a name needs no quotes
+    actions = [action.format_map(values) for action in stop.actions]
+    return result_record.of(stop.word, planned=stop.planned.format_map(values), action=actions)
+
+
+def _placeholders(parent: StoredOrder | None) -> dict[str, str]:
+    kind, key = (parent.kind, parent.id) if parent else ("rollout", "ID")
+    return {"kind": kind, "id": key, "abort": _ABORTS[kind].format(id=key)}
+
+
+def _node_states(nodes: Sequence[MaintenanceNode]) -> list[str]:
+    """Return one line for each state, with the nodes that are in it."""
+    groups: dict[str, list[str]] = {}
+    for node in nodes:
+        groups.setdefault(_node_state(node), []).append(node.name)
+    return [f"{', '.join(names)}: {state}" for state, names in groups.items()]
+
+
+def _node_state(node: MaintenanceNode) -> str:
+    done = [word for word, is_done in (("updated", node.patched), ("rebooted", node.rebooted)) if is_done]
+    step = _STEPS.get(node.step, node.step)
+    states = {"pending": "not started", "running": f"stopped at {step}", "failed": f"failed at {step}"}
+    states |= {"done": "finished", "skipped": "skipped"}
+    return ", ".join([*done, states.get(node.state, node.state), *(["still in maintenance"] if node.drained else [])])
+
+
+def _left_by_maintenance(tx: Tx, nodes: list[MaintenanceNode], path: str) -> Iterator[ReportItem]:
+    if downtime := maintenance_plan.downtime(nodes):
+        yield ReportItem(name="Guests were down", tone="warn", lines=downtime, path=path)
+    last = [gate for node in nodes if node.rebooted for gate in node.gates if gate.name == "ceph"][-1:]
+    if lost := [gate.reason for gate in last if gate.state == "ok" and gate.reason]:
+        yield ReportItem(name="A Ceph OSD is missing", tone="warn", lines=lost, path=path)
+    if away := [node.name for node in nodes if node.drained]:
+        lines = guest.left(tx, nodes) or [f"Still in maintenance: {', '.join(away)}."]
+        yield ReportItem(name="The cluster is not restored", tone="bad", lines=lines, path=path)
