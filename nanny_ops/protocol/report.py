@@ -8,7 +8,7 @@ from nanny_ops.protocol import record_text, result_record
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.result_record import ResultRecord
-from nanny_ops.protocol.text import printed_command
+from nanny_ops.protocol.text import phrases, printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import TargetVerdict, Tone
 
@@ -50,7 +50,7 @@ class ReportItem:
             record=record,
             status=record.headline,
             lines=lines,
-            advice=" ".join(map(_as_sentence, record.values("action"))),
+            advice=phrases.sentences(record.values("action")),
             headlines=len(first),
             suspect=next(iter(record_text.labelled(record.only("cause"))), ""),
         )
@@ -217,7 +217,3 @@ def _abridged(item: ReportItem) -> ReportItem:
     loss = "rollbacks discarded recent changes; the full report lists the periods" if item.has_data_loss else None
     cause = item.record.values("cause")[:1]
     return item.with_record(result_record.of(item.status, cause=cause, data_loss=loss, action=SEE_FULL_REPORT))
-
-
-def _as_sentence(action: str) -> str:
-    return action[:1].upper() + action[1:] + ("" if action.endswith(".") else ".")

@@ -76,7 +76,9 @@ def _by_text(label: str, found: Cautions) -> Iterator[ReportItem]:
     for text, names in groups[:MAX_TEXTS]:
         yield ReportItem(name=f"{label} on {first_of(names, NAMED)}", lines=[text])
     if others := sorted({name for _, names in groups[MAX_TEXTS:] for name in names}):
-        yield ReportItem(name=f"{label} on {first_of(others, NAMED)}", lines=["The task of each guest or host has the details."])
+        yield ReportItem(
+            name=f"{label} on {first_of(others, NAMED)}", lines=["The task of each guest or host has the details."]
+        )
 
 
 def _grouped(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, list[str]]]:

@@ -1,6 +1,6 @@
-"""The part of a report on what is left out or held back after failures, why, and what happens next."""
+"""The part of a report on what is skipped or held after failures, why, and what happens next."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.db.database import Tx
@@ -23,58 +23,68 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_plan_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.schedules import work
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol import held_text, result_record
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.report import ReportItem
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollout import PlannedPackage, RolloutRequest
+from nanny_ops.protocol.search import Proof
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.plural import counted
 
 HEADING = "Held back"
-#: What follows a halt, in place of the advice to resume.
-GOES_ON = "The next run of its schedule goes on without what has failed; you can also start that now."
-UNTIL_NEWER = "A newer version is installed as soon as there is one."
-UNTIL_REPAIRED = "It gets no updates until you repair it, which each run checks."
-RELEASE_FIXES = "Release each security fix that has not caused the trouble."
+UNTIL_REPAIRED = "each run checks the health, and installs no updates until the fault is repaired"
+RELEASE_FIXES = "Remove the hold of each security update that did not cause the problem."
 HOLDS = "/console/holds"
+#: The names of targets, by a version, what that version did, and whether it is still held.
+_SparedTargets = dict[tuple[Version, str, bool], dict[Place, str]]
 
 
 @dataclass(frozen=True)
 class Spared:
-    """A version with what it is charged with, and the names of the other targets that do not get it."""
+    """A version that failed on one target, and the names of the other targets that do not get it."""
 
     version: Version
+    #: What the version did, as the predicate of a sentence.
     charge: str
     names: list[str]
     is_security_fix: bool
-    #: The targets among them whose own updates may still install it.
+    #: False if the targets skipped the version only in this run.
+    is_held: bool
+    #: The targets among them whose automatic updates may still install the version.
     unpinned: list[str] = field(default_factory=list)
 
     def item(self) -> ReportItem:
         """Return its item in the full report."""
-        line = f"It {self.charge}, so it is not installed on {join_names(self.names)}.{_caveat([self])}"
-        return ReportItem(name=" ".join(self.version), status="held back", tone="warn", lines=[line, UNTIL_NEWER])
-
-
-def _caveat(spared: Iterable[Spared]) -> str:
-    names = sorted({name for one in spared for name in one.unpinned})
-    return f" On {join_names(names)} the hold binds only nanny-ops." if names else ""
+        return replace(_of_spared([self]), tone="warn")
 
 
 def in_brief(spared: Iterable[Spared]) -> Iterator[ReportItem]:
-    """Yield one item of the summary for the versions with the same charge and the same targets."""
-    groups: dict[tuple[str, ...], list[Spared]] = {}
+    """Yield one item of the summary for the versions with the same reason and the same targets."""
+    groups: dict[tuple[bool | str, ...], list[Spared]] = {}
     for one in spared:
-        groups.setdefault((one.charge, *one.names), []).append(one)
-    for (charge, *names), group in groups.items():
-        versions = held_versions.describe(one.version for one in group)
-        if fixes := sum(one.is_security_fix for one in group):
-            versions += f", with {counted(fixes, 'security fix')}," if group[1:] else ", a security fix,"
-        verb, pronoun = ("are", "Each") if group[1:] else ("is", "It")
-        name = f"{versions} {verb} held back on {join_names(names)}"
-        yield ReportItem(name=name, lines=[f"{pronoun} {charge}.{_caveat(group)}"], path=HOLDS)
+        groups.setdefault((one.is_held, one.charge, *one.names), []).append(one)
+    return map(_of_spared, groups.values())
+
+
+def _of_spared(group: Sequence[Spared]) -> ReportItem:
+    first, versions = group[0], [one.version for one in group]
+    fixes = [one.version[0] for one in group if one.is_security_fix]
+    unpinned = join_names(sorted({name for one in group for name in one.unpinned}))
+    record = result_record.of(
+        f"{'held' if first.is_held else 'skipped'} on {join_names(first.names)}",
+        cause=f"{'each of these updates' if group[1:] else 'this update'} {first.charge}",
+        pending=f"security updates: {join_names(fixes)}" if fixes else None,
+        note=unpinned and f"not pinned on {unpinned}, so a manual or automatic upgrade can still install the update",
+    )
+    if first.is_held:
+        record = record.adding(held=held_text.until(name for name, _ in versions))
+    else:
+        record = record.adding(planned="the next run installs the update, unless it is confirmed as faulty")
+    return ReportItem(name=held_text.describe(versions), path=HOLDS).with_record(record)
 
 
 @dataclass
@@ -97,22 +107,14 @@ class HeldItems:
         if item is None or item.tone == "bad":
             return item
         if earlier := sorted(self.own[key] - told):
-            line = f"Also held back: {join_names(earlier)}; 'nanny-ops hold list' says why"
-            line += ", and 'nanny-ops hold remove' ends it."
-            return replace(item, lines=[line])
+            held = f"{join_names(earlier)}, since an earlier run"
+            note = "'nanny-ops hold list' shows the reason of each hold, and 'nanny-ops hold remove' ends a hold"
+            return item.with_record(_record_of(item).only("action").adding(held=held, note=note))
         return None
 
     def items(self) -> list[ReportItem]:
         """Return all items."""
         return [*self.of_targets.values(), *(one.item() for one in self.spared)]
-
-
-def with_outlook(tx: Tx, subject: Subject, stops: Iterable[ReportItem]) -> list[ReportItem]:
-    """Return what has stopped the work; the first item, a halt, does not ask to resume if the next run goes on."""
-    found = list(stops)
-    if found and subject.schedule and subject.parent and work.is_replaced(tx, subject.schedule, subject.parent):
-        found[0] = replace(found[0], advice=GOES_ON)
-    return found
 
 
 def find(tx: Tx, subject: Subject) -> HeldItems:
@@ -135,7 +137,7 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
     stories = story.of_team(tx, subject.team_id)
     found = HeldItems(of_targets=_stopped_and_broken(tx, subject, stories))
     found.damaged.update(found.of_targets)
-    spared: dict[tuple[Version, str], dict[Place, str]] = {}
+    spared: _SparedTargets = {}
     fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
@@ -145,8 +147,8 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
         packages = [*packages, *_held_releases(tx, target, own)]
-        held = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
-        held |= _left_once(tx, suspects, target.place, target.orders.patch)
+        lasting = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
+        held = lasting | _left_once(tx, suspects, target.place, target.orders.patch)
         own_held = held.intersection(own.held)
         of_own = [item for item in packages if (item.name, item.version) in own_held]
         key = target_key.parse(target.target).in_order, target.name
@@ -158,14 +160,15 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
             found.damaged.add(key)
         elif today.story and today.condition.may_be_broken and today.failed_at < subject.started_at:
             found.damaged.add(key)
-            found.losses[key] = _of_story(target.name, today.condition.words, today.story)
+            found.losses[key] = _of_story(target.name, today.condition.words, today.story.as_record())
         elif regression := _regression(target.name, today):
             found.losses[key] = regression
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:
-            spared.setdefault((version, suspects.charge(target.place, version)), {})[target.place] = target.name
-    found.spared = [_spared(tx, one, charge, some, fixes) for (one, charge), some in sorted(spared.items())]
+            reason = version, suspects.charge(target.place, version), version in lasting
+            spared.setdefault(reason, {})[target.place] = target.name
+    found.spared = list(_spared(tx, spared, fixes))
     return found
 
 
@@ -173,30 +176,32 @@ def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
     """Return the open regressions of its nodes, and the suspects of other targets that they have left."""
     suspects, stories = Suspects.of_team(tx, maintenance.team_id), story.of_team(tx, maintenance.team_id)
     found = HeldItems()
-    spared: dict[tuple[Version, str], dict[Place, str]] = {}
+    spared: _SparedTargets = {}
     for node in maintenance_store.progress_of(maintenance).nodes:
         if (scan := order_store.find(tx, node.orders.get("scan", ""))) is None:
             continue
         place = status_update.place(tx, scan)
         if regression := _regression(node.name, stories.get(place, story.SOUND)):
             found.losses["host", node.name] = regression
-        held = {*suspects.packages(place), *_left_once(tx, suspects, place, node.orders.get("patch", ""))}
+        lasting = set(suspects.packages(place))
+        held = lasting | _left_once(tx, suspects, place, node.orders.get("patch", ""))
         for version in held.difference(suspects.of(place).held):
             found.versions.add(version)
-            spared.setdefault((version, suspects.charge(place, version)), {})[place] = node.name
-    found.spared = [_spared(tx, one, charge, some, suspects.fixes) for (one, charge), some in sorted(spared.items())]
+            spared.setdefault((version, suspects.charge(place, version), version in lasting), {})[place] = node.name
+    found.spared = list(_spared(tx, spared, suspects.fixes))
     return found
 
 
 def _regression(name: str, today: TargetStory) -> ReportItem | None:
     if today.story and (today.condition.state == "regressed" or today.is_urgent):
-        return replace(_of_story(name, today.words, today.story), tone="warn", headlines=1)
+        return replace(_of_story(name, today.words, today.story.as_record()), tone="warn")
     return None
 
 
-def _spared(tx: Tx, version: Version, charge: str, names: dict[Place, str], fixes: set[Version]) -> Spared:
-    unpinned = [name for place, name in names.items() if pinning.caveat(tx, place, [version])]
-    return Spared(version, charge, list(names.values()), version in fixes, unpinned)
+def _spared(tx: Tx, targets: _SparedTargets, fixes: set[Version]) -> Iterator[Spared]:
+    for (version, charge, is_held), names in sorted(targets.items()):
+        unpinned = [name for place, name in names.items() if is_held and pinning.caveat(tx, place, [version])]
+        yield Spared(version, charge, list(names.values()), version in fixes, is_held, unpinned)
 
 
 def _left_once(tx: Tx, suspects: Suspects, place: Place, patch_id: str) -> set[Version]:
@@ -207,10 +212,13 @@ def _left_once(tx: Tx, suspects: Suspects, place: Place, patch_id: str) -> set[V
     return {version for version in suspects.unproven if version[0] in names.intersection(delayed)}
 
 
-def _of_story(name: str, status: str, told: Story) -> ReportItem:
-    """Return the item of an earlier failure, whose headlines are no news and share one line."""
-    lines = [" ".join(told.headlines()), *told.notes]
-    return ReportItem(name=name, status=status, tone="bad", lines=lines, advice=told.next_step)
+def _of_story(name: str, status: str, record: ResultRecord) -> ReportItem:
+    """Return the item of an earlier failure."""
+    return ReportItem(name=name, tone="bad").with_record(record.replacing(status))
+
+
+def _record_of(item: ReportItem) -> ResultRecord:
+    return result_record.merged(item.record)
 
 
 def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedPackage]:
@@ -235,9 +243,9 @@ def _stopped_and_broken(
         if guest is None or left_out.get((target, guest.name)) != "stopped":
             continue
         named = naming.in_command(tx, subject.team_id, scope, target)
-        item = _of_story(guest.name, f"not running, {today.condition.words}", today.story)
-        exclude = f"If it is to stay stopped, run 'nanny-ops guest exclude {named}'."
-        items[target, guest.name] = replace(item, advice=f"{item.advice} {exclude}")
+        exclude = f"if the guest is meant to stay stopped, run 'nanny-ops guest exclude {named}'"
+        record = today.story.as_record().adding(action=exclude)
+        items[target, guest.name] = _of_story(guest.name, f"not running, {today.condition.words}", record)
     return items
 
 
@@ -253,49 +261,66 @@ def _of_target(
 ) -> Iterator[ReportItem]:
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
     key = target_key.parse(target.target)
-    patch = "patch it yourself" if key.is_host else f"run 'nanny-ops patch {named}'"
+    patch = "patch the host by hand" if key.is_host else f"run 'nanny-ops patch {named}'"
     words = condition.of(own).words
     if told and condition.is_given_up(own) and is_left_out:
-        item = _of_story(target.name, f"left out, {words}", told)
-        yield replace(item, lines=[told.summary]) if told.order_id in target.orders.ids() else item
-    elif told and condition.needs_repair_check(own):
         is_told = told.order_id in target.orders.ids()  # by the item of its failure in this report
+        yield _of_story(target.name, words, told.as_record().only("status", "action") if is_told else told.as_record())
+    elif told and condition.needs_repair_check(own):
+        is_told = told.order_id in target.orders.ids()
         if is_told and (rollout_verdict.of(target).breakage or not is_left_out):
             return
         if is_left_out:
-            yield _of_story(target.name, f"left out, {words}", replace(told, outlook=UNTIL_REPAIRED))
+            yield _of_story(target.name, f"skipped, {words}", told.as_record().replacing(planned=UNTIL_REPAIRED))
         else:
-            yield _of_story(target.name, words, told)
+            yield _of_story(target.name, words, told.as_record())
     elif held:
-        item = _held(target.name, own, held, patch, ("--host" if key.is_host else "--guest", named))
+        record = _held(own, held, patch, ("--host" if key.is_host else "--guest", named))
         caveat = pinning.caveat(tx, target.place, [(one.name, one.version) for one in held])
-        yield replace(item, lines=[*item.lines, caveat]) if caveat else item
+        yield ReportItem(name=target.name, tone="warn", path=HOLDS).with_record(
+            record.adding(note=phrases.value(caveat))
+        )
 
 
-def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str, where: tuple[str, str]) -> ReportItem:
+def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tuple[str, str]) -> ResultRecord:
+    """Return what is held on a working target. An optional command is a note, since an action calls for attention."""
     search, versions = own.search, [(item.name, item.version) for item in held]
-    lines, advice = list[str](), ""
     blamed = [version for version in versions if version in search.blamed]
-    lines += held_versions.causes({version: own.proof_of(version) for version in blamed})
-    if guessed := [
-        version for version in versions if version in (*search.pool, *search.held) and version not in blamed
-    ]:
-        lines.append(held_versions.cause(guessed, "undecided"))
-    if undone := [version for version in versions if version not in (*blamed, *guessed)]:
-        release = held_versions.how_to_release(undone, *where)
-        lines.append(f"{held_versions.undone_by_admin(undone, own.downgraded)} {release}")
-        if any(item.security and (item.name, item.version) in undone for item in held):
-            advice = RELEASE_FIXES
-    if fixes := [item.name for item in held if item.security]:
-        lines.append(f"Security fixes among them: {join_names(fixes)}.")
+    guessed = [version for version in versions if version in (*search.pool, *search.held) and version not in blamed]
+    proofs: dict[Version, Proof] = {
+        one: own.proof_of(one) if one in blamed else "undecided" for one in blamed + guessed
+    }
+    fixes = [item.name for item in held if item.security]
+    record = result_record.of(
+        "updates held",
+        cause=held_text.causes(proofs),
+        held=held_text.held_by_proof(proofs),
+        pending=f"security updates: {join_names(fixes)}" if fixes else None,
+        note=f"to try again, run: {held_versions.release_command(blamed)}" if blamed else None,
+        planned="later runs install all other updates",
+    )
+    if undone := [item for item in held if (item.name, item.version) not in proofs]:
+        record = result_record.merged(record, _undone(own, undone, where))
     if guessed and search.has_given_up:
-        advice = f"To spare it more rollbacks, the search has ended. Find the cause, hold that package, and {patch}."
-    elif guessed:
-        left = search.limits.max_failures - search.failures
-        lines.append(f"The next runs try them in parts, and stop after at most {left} more of its patches have failed.")
-    release = ""
-    if blamed:
-        noun = "suspect" if len(blamed) == 1 else "suspects"
-        release = f" To try the {noun} again, run: {held_versions.release_command(blamed)}"
-    lines.append(held_versions.outlook(own) + release)
-    return ReportItem(name=name, status="updates held back", tone="warn", lines=lines, advice=advice, path=HOLDS)
+        stopped = "the search was abandoned to avoid more rollbacks"
+        return record.adding(note=stopped, action=f"find the faulty update, hold that package, and {patch}")
+    if guessed:
+        failures = counted(search.limits.max_failures - search.failures, "more failed patch", "more failed patches")
+        return record.adding(planned=f"later runs test the candidates in groups, and stop after at most {failures}")
+    return record
+
+
+def _undone(own: FailureHistory, packages: Sequence[PlannedPackage], where: tuple[str, str]) -> ResultRecord:
+    """Return the holds of the versions that an admin downgraded or rolled back."""
+    versions = [(item.name, item.version) for item in packages]
+    ways = {
+        "a downgrade": [one for one in versions if one in own.downgraded],
+        "a manual rollback": [one for one in versions if one not in own.downgraded],
+    }
+    which = "a hold, run a command like" if versions[1:] else "the hold, run"
+    has_fix = any(item.security for item in packages)
+    return result_record.of(
+        held=[f"{held_text.describe(some)}, after {way}" for way, some in ways.items() if some],
+        note=f"to remove {which}: {held_versions.release_command(versions[:1], *where)}",
+        action="remove the hold of each security update that did not cause the problem" if has_fix else None,
+    )

@@ -15,8 +15,8 @@ from nanny_ops.control.reports import results
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.reports.ends import after_tries
-from nanny_ops.control.reports.report import ATTENTION
-from nanny_ops.control.reports.target_item import verdict_of
+from nanny_ops.control.reports.report import ATTENTION, ROLLED_BACK
+from nanny_ops.control.reports.target_item import result_words, verdict_of
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.report import TONE_OF, last_night
 
@@ -58,9 +58,9 @@ async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -
     found = await visit.control.database.read(
         lambda tx: {item.id: _result(tx, visit, item.id) for item in listed.items}
     )
-    # For programs, a night with tries or with work left is a warning even if it leaves nothing to do.
-    needs_attention = any(section.heading == ATTENTION for section in report.in_brief())
-    tone = "ok" if report.severity == "warning" and not needs_attention else TONE_OF[report.severity]
+    # For programs, a run with test installations or with unfinished work is a warning even if it leaves nothing to do.
+    is_notable = any(section.heading in {ATTENTION, ROLLED_BACK} for section in report.in_brief())
+    tone = "ok" if report.severity == "warning" and not is_notable else TONE_OF[report.severity]
     return visit.render("report.html", listed=listed, results=found, report=report, sections=sections, tone=tone)
 
 
@@ -76,7 +76,13 @@ def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
         is_trouble = state in {"missed", "blocked", "failed", "halted"}
         return ListedResult("bad", state) if is_trouble else ListedResult("plain", "nothing was patched")
     targets.sort(key=lambda item: verdicts.LEVELS.index(verdict_of(item).level))
-    counts = [f"{number:,} {result}" for result, number in Counter(item.result for item in targets).items()]
+    counts = [
+        f"{number:,} {result_words(result)}" for result, number in Counter(item.result for item in targets).items()
+    ]
+    if undone := sum(
+        item.result != results.Result.ROLLED_BACK and bool(verdict_of(item).discarded()) for item in targets
+    ):
+        counts.append(f"{undone:,} after a rollback")
     ends = [after_tries.without_way(verdict_of(item)) for item in targets]
     words = dict.fromkeys([*counts, *verdicts.remarks(ends)])
     tone = verdicts.TONES[verdicts.worst(verdicts.count(ends))]

@@ -33,13 +33,8 @@ def items(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
             status = f"upgraded to Debian {upgrade.to}"
         else:
             status = verdict.reasons[0].entry.words
-        yield ReportItem(
-            name=report_store.guest_of(tx, order.id) or order.target,
-            status=status,
-            tone=verdict.tone,
-            lines=[*verdict.lines(), *explanation.lines(tx, order.id)],
-            advice=verdict.remedy(
-                order.target, order.id, is_upgrade=True, guest=status_update.guest_in_command(tx, order)
-            ),
-            path=f"/console/orders/{order.id}",
-        )
+        guest = status_update.guest_in_command(tx, order)
+        actions = verdict.actions(order.target, order.id, is_upgrade=True, guest=guest)
+        record = verdict.record().replacing(status).adding(note=explanation.lines(tx, order.id), action=actions)
+        name = report_store.guest_of(tx, order.id) or order.target
+        yield ReportItem(name=name, tone=verdict.tone, path=f"/console/orders/{order.id}").with_record(record)

@@ -1,6 +1,5 @@
 """A report in full, and its summary. In both, a target with a failure has one item."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
@@ -9,9 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import patch_status
-from nanny_ops.control.maintenance import guest, own_snapshots
-from nanny_ops.control.maintenance import plan as maintenance_plan
-from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.maintenance import own_snapshots
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.failure import dangerous_pins, held_versions, pinned_fixes
 from nanny_ops.control.reports import (
@@ -25,8 +22,10 @@ from nanny_ops.control.reports import (
     patched,
     release_upgrades,
     results,
+    stops,
     wording,
 )
+from nanny_ops.control.reports import headline as report_headline
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import summary as report_summary
 from nanny_ops.control.reports.ends import entry as report_entry
@@ -36,10 +35,11 @@ from nanny_ops.control.reports.held_back import HeldItems
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.subject import Subject
-from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, verdict_of
+from nanny_ops.control.reports.target_item import NAMED, item_of, verdict_of
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol import record_text, result_record
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.logic import not_running
@@ -53,29 +53,15 @@ from nanny_ops.protocol.report import (
     WorkReport,
     guests_and_hosts,
 )
-from nanny_ops.protocol.text import local_times
+from nanny_ops.protocol.text import local_times, phrases
 from nanny_ops.protocol.text.clock import parse_stamp, stamp
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.verdict import Tone
 
 ATTENTION = "Needs attention"
-#: States of a run or its parent that need attention: the word for the title, its tone, and what to do.
-_STOPS: dict[str, tuple[str, Tone, str]] = {
-    "missed": ("missed", "bad", "Run the schedule now, or wait for its next window."),
-    "lost": ("", "warn", "The agents have given their orders back; 'nanny-ops patch list' shows the results."),
-    "blocked": ("blocked", "bad", "Nothing is patched until you resume or abort the earlier work."),
-    "failed": ("failed", "bad", "Fix what the reason names."),
-    "halted": ("halted", "bad", "It patches nothing more, in later windows either, until you resume or abort it."),
-    "paused": ("paused", "warn", "It patches nothing more until you resume or abort it."),
-    "awaiting_approval": ("awaits approval", "warn", "Read the plan and approve it."),
-    "expired": ("not approved", "bad", "Approve the next plan before its window opens."),
-    "aborted": ("aborted", "warn", ""),
-}
-#: The titles of runs without a record. A missed one may yet turn out to be lost, when its agents return.
-_WITHOUT_RECORD = {"missed": "no patch is on record", "lost": "its report is lost"}
+ROLLED_BACK = "Rolled back"
+#: The headlines of runs without a record. A missed run may turn out to be lost when its agents return.
+_WITHOUT_RECORD = {"missed": "no patch was recorded", "lost": "the report was lost"}
 _UNFINISHED = (Result.STILL_RUNNING, Result.NOT_FINISHED, Result.NOT_STARTED)
-#: Results that a title names after what went wrong; a phone shows only its beginning.
-_GOOD = (Result.PATCHED, Result.CHECKED, Result.REBOOTED)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -137,13 +123,16 @@ def build(
     parts = _gather(tx, subject, targets, children, settings, now)
     summary = _summary(parts)
     attention = summary[0].items
+    stop = f" {parts.stops[0].status}" if parts.stops and parts.stops[0].status else ""
+    result = f"{stop}: {_headline(subject, parts)}"
     return WorkReport(
         id=subject.id,
         team_id=subject.team_id,
         name=wording.line(subject.name),
         started_at=stamp(subject.started_at),
         begun=not report_store.not_begun(tx, [subject.id]),
-        title=wording.line(_title(subject, parts)),
+        title=wording.line(subject.label + result),
+        headline=wording.line(result.lstrip(": ")),
         severity=_severity(subject, parts),
         lead=wording.line(_lead(subject, children, attention, zone, parts)),
         sections=[_section(section, zone) for section in _in_full(parts) if section.items],
@@ -155,7 +144,7 @@ def build(
 
 
 def _severity(subject: Subject, parts: _Parts) -> Severity:
-    """Return the severity that programs read. A night with tries is a warning, even if it leaves nothing to do."""
+    """Return the severity that programs read. A run with test installations is a warning, even if it leaves nothing to do."""
     tones = {item.tone for item in _attention(parts)}
     if "bad" in tones:
         return "failure"
@@ -186,9 +175,7 @@ def _gather(
     cautions = coverage.cautions_of(tx, children)
     return _Parts(
         entries=entries,
-        stops=held_back.with_outlook(
-            tx, subject, _stops(tx, subject, is_told=any(entry.has_halted for entry in entries))
-        ),
+        stops=list(stops.items(tx, subject, is_explained=any(entry.has_halted for entry in entries))),
         held=held,
         overdue=list(arrears.overdue_cves(tx, reader, settings, now)),
         cves=list(gains.items(tx, subject.team_id, patches)),
@@ -222,9 +209,9 @@ def _kept(targets: Sequence[ReportTarget], children: Sequence[Child]) -> list[Ch
 
 def _summary(parts: _Parts) -> list[ReportSection]:
     """Return the sections of the summary; the first has what needs attention, and may be empty."""
-    entries, stops = parts.entries, parts.stops
-    halt = stops[0] if stops and any(entry.has_halted for entry in entries) else None
-    attention = _with_stops(report_summary.attention(entries, halt), stops[1:] if halt else stops, entries)
+    entries = parts.entries
+    halt = parts.stops[0] if parts.stops and any(entry.has_halted for entry in entries) else None
+    attention = _with_stops(report_summary.attention(entries, halt), parts.stops[1:] if halt else parts.stops, entries)
     closed = [gains.brief(item) for item in parts.cves if item.tone == "ok"]
     also = [
         *report_summary.untouched(entries),
@@ -241,6 +228,7 @@ def _summary(parts: _Parts) -> list[ReportSection]:
     ]
     sections = {
         ATTENTION: attention + parts.overdue,
+        ROLLED_BACK: report_summary.rolled_back(entries),
         held_back.HEADING: report_summary.held_back(entries, parts.held.spared),
         patched.HEADING: report_summary.done(entries, closed),
         release_upgrades.HEADING: parts.upgrades,
@@ -273,8 +261,8 @@ def _in_full(parts: _Parts) -> list[ReportSection]:
         "Snapshots removed": parts.removed_snapshots,
         "Checked": [_checked(item) for item in targets if item.result == Result.CHECKED],
         "Nothing to install": [item_of(item) for item in targets if item.result == Result.UNCHANGED],
-        "Not finished": [item_of(item, item.reason) for item in targets if item.result in _UNFINISHED],
-        "Skipped": [item_of(item, item.reason) for item in targets if item.result == Result.SKIPPED],
+        "Not finished": [_with_reason(item) for item in targets if item.result in _UNFINISHED],
+        "Skipped": [_with_reason(item) for item in targets if item.result == Result.SKIPPED],
         "Still pending": [*parts.not_running, *parts.outside, *parts.pinned, *pending, *still_open],
         "Findings": [_finding(found) for found in parts.findings],
         "Not known": parts.unknown,
@@ -294,16 +282,18 @@ def _attention(parts: _Parts) -> list[ReportItem]:
     plain = [entry for entry in entries if not entry.has_own_item]
     if waiting := [entry.target for entry in plain if entry.has_open_fixes]:
         hosts = sum(item.target == "host" for item in waiting)
-        found.append(replace(_waiting([item.name for item in waiting], hosts), advice="See why, and install them."))
+        found.append(
+            replace(_waiting([item.name for item in waiting], hosts), advice=phrases.sentence(own_item.INSTALL_FIXES))
+        )
     return [*found, *arrears.unpatched([entry.target for entry in plain if entry.is_behind]), *parts.overdue]
 
 
-def _with_stops(items: list[ReportItem], stops: list[ReportItem], entries: Sequence[Entry]) -> list[ReportItem]:
+def _with_stops(items: list[ReportItem], stopped: list[ReportItem], entries: Sequence[Entry]) -> list[ReportItem]:
     """Put what has stopped the work after the targets that are broken or that a patch broke, and before the others."""
     broken = {entry.target.name for entry in entries if entry.needs_repair}
     first = [at for at, item in enumerate(items, 1) if item.name in broken or (item.headlines and item.tone == "bad")]
     at = max(first, default=0)
-    return [*items[:at], *stops, *items[at:]]
+    return [*items[:at], *stopped, *items[at:]]
 
 
 def _status(tx: Tx, reader: Person, now: datetime) -> Status:
@@ -320,52 +310,13 @@ def _zone(tx: Tx, subject: Subject) -> tzinfo | None:
     return wording.zone_of(tx, subject.team_id, window_id)
 
 
-def _title(subject: Subject, parts: _Parts) -> str:
-    """Return what went wrong, then what went well, then what remains; what the admin has chosen is not counted."""
-    targets = [entry.target for entry in parts.entries if not (entry.left_out or _is_broken_otherwise(entry))]
-    worst = [_for_title(item) for item in targets]
-    counts = Counter(
-        item.result for item, one in zip(targets, worst, strict=True) if item.result in results.DONE or not one.reasons
-    )
-    others = [result for result in Result if result not in (*_GOOD, Result.UNCHANGED)]
-    failed, unfinished = others[: others.index(Result.STILL_RUNNING)], others[others.index(Result.STILL_RUNNING) :]
-
-    def numbers(some: Sequence[Result]) -> list[str]:
-        return [f"{counts[result]:,} {result}" for result in some if counts[result]]
-
-    def remarks(*tones: Tone) -> list[str]:
-        return verdicts.remarks(verdict for verdict in worst if verdict.tone in tones)
-
-    words = [*remarks("bad"), *numbers(failed), *numbers(_GOOD), *numbers(unfinished), *remarks("warn", "plain")]
-    if broken := sum(map(_is_broken_otherwise, parts.entries)):
-        words.insert(0, f"{counted(broken, 'needs', 'need')} repair")
-    if found := sum(entry.has_open_fixes for entry in parts.entries if entry.target.result == Result.CHECKED):
-        words.append(f"{found:,} with security updates")
-    if not words and counts:
-        words.append("nothing to install")
-    versions = parts.held.versions.union(*(entry.end.held for entry in parts.entries if entry.end))
-    if versions and not counts[Result.ROLLED_BACK]:
-        named = counted(len(versions), "version") if len(versions) > 1 else held_versions.describe(versions)
-        words.append(f"{named} held back")
-    stop = f" {parts.stops[0].status}" if parts.stops and parts.stops[0].status else ""
+def _headline(subject: Subject, parts: _Parts) -> str:
+    """Return what happened to the guests and hosts."""
+    held = parts.held.versions.union(*(entry.end.held for entry in parts.entries if entry.end))
     nothing = "nothing was patched" if parts.stops else "nothing to patch"
     if subject.run:
         nothing = _WITHOUT_RECORD.get(subject.run.state, nothing)
-    return f"{subject.name}{stop}: {', '.join(words) or nothing}"
-
-
-def _for_title(target: ReportTarget) -> verdicts.TargetVerdict:
-    """Return a verdict with the one trouble under which a title counts a target; with none if that is its result."""
-    verdict = verdict_of(target)
-    reasons = [reason for reason in verdict.reasons if verdicts.remarks([replace(verdict, reasons=[reason])])]
-    if target.result not in results.DONE:
-        reasons = [reason for reason in reasons if reason.entry.level in verdicts.DOWN]
-    return replace(verdict, reasons=reasons[:1])
-
-
-def _is_broken_otherwise(entry: Entry) -> bool:
-    """Return whether a target needs repair although no patch of this run has broken it."""
-    return entry.needs_repair and verdict_of(entry.target).level != "degraded"
+    return report_headline.of(parts.entries, held) or nothing
 
 
 def _lead(
@@ -383,53 +334,35 @@ def _lead(
         period += ", still running"
     elif end is not None and (until := local_times.local(end, zone)) != period:
         period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"
-    if not attention:  # only the overview speaks for the whole fleet
-        nothing = "Nothing else" if parts.already_failed else "Nothing"
-        verdict = f"{nothing} needs attention in this run{' so far' if is_running else ''}."
-    elif since := first_of([entry.target.name for entry in parts.entries if entry.is_patched_since], NAMED):
-        verdict = f"{counted(len(attention), 'item')} needed attention. A later patch has passed on {since}."
-    else:
-        verdict = f"{counted(len(attention), 'item needs', 'items need')} attention."
-    if broken := [entry.target.name for entry in parts.entries if entry.needs_repair]:
-        verdict += f" To repair: {first_of(broken, NAMED)}."
-    if parts.already_failed:
-        failed = f"On {first_of(parts.already_failed, NAMED)} a service had failed before the patch."
-        verdict = f"{verdict} {failed}" if attention else f"{failed} {verdict}"
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
-    remains = "Work remains." if subject.parent is not None and subject.parent.status in OPEN else ""
-    return f"{period}. {verdict} {remains} {note}"
+    remains = "The run is not finished." if subject.parent is not None and subject.parent.status in OPEN else ""
+    return " ".join([f"{period}.", *_overview(parts, len(attention), is_running=is_running), remains, note])
 
 
-def _stops(tx: Tx, subject: Subject, *, is_told: bool) -> Iterator[ReportItem]:
-    """Yield what has stopped the work as a whole; ``is_told`` if the items of targets have the cause of a halt."""
-    parent, run = subject.parent, subject.run
-    path = f"/console/{parent.kind}s/{parent.id}" if parent else f"/console/schedules/{run and run.schedule_id}"
-    state, reason = (run.state, run.reason) if run and run.state in _STOPS else (subject.state, "")
-    cause = parent.reason if parent and not is_told else ""
-    if parent is not None and state == "blocked":
-        reason = f"The {parent.kind} of an earlier window is {subject.state}. {cause}"
-    reason = reason or cause
-    if state in _STOPS:
-        word, tone, advice = _STOPS[state]
-        yield ReportItem(name=subject.name, status=word, tone=tone, lines=[reason], advice=advice, path=path)
-    elif parent and parent.kind == "rollout" and rollout_store.get(tx, parent.id).reason_code == "no_window":
-        yield ReportItem(name=subject.name, status="blocked", tone="bad", lines=[reason], path=path)
-    if parent is not None and parent.kind == "maintenance":
-        nodes = maintenance_store.progress_of(parent).nodes
-        if downtime := maintenance_plan.downtime(nodes):
-            yield ReportItem(name="Guests were down", tone="warn", lines=downtime, path=path)
-        last = [gate for node in nodes if node.rebooted for gate in node.gates if gate.name == "ceph"][-1:]
-        if lost := [gate.reason for gate in last if gate.state == "ok" and gate.reason]:
-            yield ReportItem(name="Ceph lacks an OSD", tone="warn", lines=lost, path=path)
-        if away := [node.name for node in nodes if node.drained]:
-            lines = guest.left(tx, nodes) or [f"Still in maintenance: {', '.join(away)}."]
-            yield ReportItem(name="The cluster is not restored", tone="bad", lines=lines, path=path)
+def _overview(parts: _Parts, attention: int, *, is_running: bool) -> Iterator[str]:
+    """Yield the sentences of the lead: what needs attention, which guests lost data, and what needs repair."""
+    entries = parts.entries
+    undone = [entry.target.name for entry in entries if entry.was_rolled_back]
+    if attention and (since := first_of([entry.target.name for entry in entries if entry.is_patched_since], NAMED)):
+        yield f"{counted(attention, 'item')} needed attention. A later patch succeeded on {since}."
+    elif attention:
+        yield f"{counted(attention, 'item needs', 'items need')} attention."
+    if undone:
+        yield f"{'Rollbacks' if undone[1:] else 'A rollback'} discarded recent changes on {first_of(undone, NAMED)}."
+    if broken := [entry.target.name for entry in entries if entry.needs_repair]:
+        yield f"To repair: {first_of(broken, NAMED)}."
+    if parts.already_failed:
+        yield f"On {first_of(parts.already_failed, NAMED)} a service had failed before the patch."
+    if not (attention or undone):  # only the overview speaks for the whole fleet
+        nothing = "Nothing else" if parts.already_failed else "Nothing"
+        yield f"{nothing} needs attention in this run{' so far' if is_running else ''}."
 
 
 def _not_running(targets: Sequence[ReportTarget], status: Status) -> Iterator[ReportItem]:
     for item in targets:
         if (row := status.get((item.target, item.name))) and row.not_running:
-            yield ReportItem(name=item.name, status=not_running.STATE, tone="warn", lines=row.not_running)
+            record = result_record.of(not_running.STATE, pending=map(phrases.value, row.not_running))
+            yield ReportItem(name=item.name, tone="warn").with_record(record)
 
 
 def _removed_snapshots(tx: Tx, subject: Subject) -> list[ReportItem]:
@@ -485,9 +418,13 @@ def _is_outdated(finding: Finding, backed_up: dict[str, datetime]) -> bool:
 
 
 def _checked(item: ReportTarget) -> ReportItem:
-    lines = package_lines(item.security, item.others, item.removed)
-    word = "security updates pending" if item.security else "updates pending" if lines else "nothing to install"
-    return replace(item_of(item, *lines), status=word, tone="warn" if item.security else "plain" if lines else "ok")
+    record = report_summary.pending_record([item])
+    word = "security updates pending" if item.security else "updates pending" if record else "nothing to install"
+    return replace(item_of(item, record.replacing(word)), tone="warn" if item.security else "plain" if record else "ok")
+
+
+def _with_reason(item: ReportTarget) -> ReportItem:
+    return item_of(item, result_record.of(note=phrases.value(item.reason)))
 
 
 def _finding(found: Sequence[Finding]) -> ReportItem:
@@ -500,12 +437,12 @@ def _finding(found: Sequence[Finding]) -> ReportItem:
 
 def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
     parent, schedule = subject.parent, subject.schedule
-    if parent is not None and parent.status in OPEN and subject.state not in _STOPS:
+    if parent is not None and parent.status in OPEN and subject.state not in stops.STOPS:
         path = f"/console/{parent.kind}s/{parent.id}"
         noun = "patch" if parent.kind == "rollout" and request_of(parent).by_hand else parent.kind
         yield ReportItem(name=f"The {noun} is not finished", lines=[parent.reason], path=path)
-    elif parent is not None and parent.kind == "rollout" and request_of(parent).policy.mode == "dry-run":
-        yield ReportItem(name="This was a check; nothing was installed")
+    elif subject.is_update_check:
+        yield ReportItem(name="This was an update check; nothing was installed")
     if schedule is not None:
         at = schedule.next_at
         name = f"Next run: {local_times.local(at, zone)}" if at else "No further run is planned"
@@ -519,6 +456,13 @@ def _section(section: ReportSection, zone: tzinfo | None) -> ReportSection:
 
 def _clean(item: ReportItem, zone: tzinfo | None) -> ReportItem:
     limit = wording.LONG_LINE if item.headlines or item.tone == "bad" else wording.LINE
-    lines = [wording.line(local_times.with_local_times(text, zone), limit) for text in item.lines if text.strip()]
-    name, place, suspect = map(wording.line, (item.name, item.place, item.suspect))
-    return replace(item, name=name, place=place, suspect=suspect, lines=lines)
+
+    def clean(text: str, most: int = limit) -> str:
+        return wording.line(local_times.with_local_times(text, zone), most)
+
+    item = replace(item, name=wording.line(item.name), place=wording.line(item.place))
+    if item.record is None:
+        return replace(item, lines=[clean(text) for text in item.lines if text.strip()])
+    # An action may be long, since it lists all that a command destroys.
+    actions = [clean(text, wording.LONG_LINE) for text in item.record.values("action")]
+    return item.with_record(record_text.converted(item.record, clean).replacing(action=actions))

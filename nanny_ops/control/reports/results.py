@@ -163,7 +163,7 @@ def _left_out(tx: Tx, subject: Subject, known: set[tuple[str, str]]) -> list[Rep
     return [
         ReportTarget(
             **{name: item[name] for name in ("name", "target", "node")},
-            reason="It is not running." if item["why"] == "stopped" else item["reason"],
+            reason="The guest is not running." if item["why"] == "stopped" else item["reason"],
             result=_result_of_left_out(item).value,
             verdict=_of_left_out(item),
         )

@@ -1,10 +1,10 @@
-"""The summary of a report, which people get first: each target stands once, and a quiet night fits a phone's screen.
+"""The summary of a report. It lists each target once, and the summary of a quiet run fits a phone's screen.
 
-Nothing that needs attention or is unknown is left out; it may only be counted where many targets share it.
+The summary omits nothing that needs attention or is unknown; it only counts what many targets share.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from nanny_ops.control.patching.chosen_holds import Held
@@ -13,45 +13,52 @@ from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.ends.entry import PENDING, Entry
 from nanny_ops.control.reports.held_back import Spared, in_brief
 from nanny_ops.control.reports.results import Result
-from nanny_ops.control.reports.target_item import names_of
-from nanny_ops.protocol import kept_by
+from nanny_ops.control.reports.target_item import names_of, result_words
+from nanny_ops.protocol import kept_by, result_record
 from nanny_ops.protocol.finding import Finding, headline
-from nanny_ops.protocol.report import MAX_ITEMS, ReportItem, shorten_items
+from nanny_ops.protocol.logic import patch_facts
+from nanny_ops.protocol.report import MAX_ITEMS, SEE_FULL_REPORT, ReportItem, ReportTarget, shorten_items
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import counted, first_of
 
 #: Packages and findings that a line names, and reasons for one result that get lines of their own.
 NAMED = 3
-_LEFT_OUT = {"excluded": "Not selected", "stopped": "Not running", "gone": "Gone"}
+_LEFT_OUT = {"excluded": "Not selected", "stopped": "Not running", "gone": "No longer found"}
 
 
 def attention(entries: Sequence[Entry], halt: ReportItem | None) -> list[ReportItem]:
     """Return an item for each target that needs attention, the worst first, and one for all with the same trouble.
 
-    ``halt`` is told with the first of the targets that have caused it.
+    ``halt`` is added to the item of the first target that caused the halt.
     """
     troubled = sorted((entry for entry in entries if entry.needs_attention), key=lambda entry: entry.rank)
     items = [own_item.brief(entry) for entry in troubled]
-    if halt is not None:
+    if halt is not None and halt.record is not None:
         at = next(at for at, entry in enumerate(troubled) if entry.has_halted)
-        line = f"This has halted the run. {halt.advice}"
-        items[at] = replace(items[at], lines=[*items[at].lines, line])
+        halted = halt.record.only("planned", "action").adding(note="this failure halted the run")
+        items[at] = items[at].with_record(result_record.merged(items[at].record, halted))
     return _merged(list(zip(troubled, items, strict=True)))
 
 
+def rolled_back(entries: Sequence[Entry]) -> list[ReportItem]:
+    """Return the guests that lost changes in a rollback, and need no other attention."""
+    return _own_items(entry for entry in entries if entry.was_rolled_back and not entry.needs_attention)
+
+
 def held_back(entries: Sequence[Entry], spared: Sequence[Spared]) -> list[ReportItem]:
-    """Return what the schedule holds back, as far as the items that need attention do not say it."""
-    own = [(entry, own_item.brief(entry)) for entry in entries if entry.is_only_held]
-    return [*_merged(own), *in_brief(spared)]
+    """Return the held updates that no earlier section lists."""
+    own = _own_items(entry for entry in entries if entry.is_only_held and not entry.was_rolled_back)
+    return [*own, *in_brief(spared)]
 
 
 def done(entries: Sequence[Entry], closed: Sequence[ReportItem]) -> list[ReportItem]:
-    """Return what was installed, with the CVEs that are ``closed``, and the patched targets that have no other item."""
+    """Return the updated targets that have no other item, the monitoring period, and the CVEs that are ``closed``."""
     changed = [entry for entry in entries if entry.target.result in patched.CHANGED]
-    cleared = _merged([(entry, own_item.brief(entry)) for entry in entries if entry.is_cleared])
+    cleared = _own_items(entry for entry in entries if entry.is_cleared and not entry.was_rolled_back)
     if not changed:
         return cleared
     groups = patched.groups((entry.target, _after_patch(entry)) for entry in changed if _is_plain(entry))
-    return [*cleared, *groups, patched.totals([entry.target for entry in changed]), *closed]
+    return [*cleared, *groups, *patched.monitoring([entry.target for entry in changed]), *closed]
 
 
 def checked(entries: Sequence[Entry]) -> list[ReportItem]:
@@ -62,9 +69,17 @@ def checked(entries: Sequence[Entry]) -> list[ReportItem]:
         target = entry.target
         word = "updates pending" if target.security or target.others or target.removed else "nothing to install"
         groups.setdefault(entry.pending_words or word, []).append(entry)
-    items = [ReportItem(name=_names(group), status=word) for word, group in groups.items()]
-    packages = patched.packages([entry.target for entry in found])
-    return [*items, ReportItem(name=packages)] if packages else items
+    return [
+        ReportItem(name=_names(group)).with_record(pending_record([entry.target for entry in group]).replacing(word))
+        for word, group in groups.items()
+    ]
+
+
+def pending_record(targets: Sequence[ReportTarget]) -> ResultRecord:
+    """Return the updates that an update check found on some targets."""
+    packages = patched.packages(targets)
+    removed = first_of(packages.removed, patch_facts.NAMED)
+    return result_record.of(pending=packages.listed(), note=removed and f"the updates would remove {removed}")
 
 
 def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
@@ -81,7 +96,7 @@ def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
             groups.setdefault((label, ""), []).append(entry)
         elif target.result not in {*patched.CHANGED, Result.CHECKED}:
             reason = target.reason if reasons[target.result] <= NAMED else "The full report has the reasons."
-            groups.setdefault((target.result.capitalize(), reason), []).append(entry)
+            groups.setdefault((result_words(target.result).capitalize(), reason), []).append(entry)
     for (label, reason), group in groups.items():
         words = Counter(entry.pending_words for entry in group if entry.pending)
         is_unchanged = group[0].target.result == Result.UNCHANGED and not group[0].left_out
@@ -105,7 +120,7 @@ def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
     entries = [entry for entry in entries if entry.left_out not in kept_by.REMARKS and not entry.is_excluded]
     held = [entry.chosen for entry in entries]
     if names := _held_names(held, are_pinned=False):
-        yield ReportItem(name=f"On hold as you chose: {names}", path="/console/holds")
+        yield ReportItem(name=f"Held by an admin: {names}", path="/console/holds")
     if names := _held_names(held, are_pinned=True):
         yield ReportItem(name=f"Pinned or held in the package manager: {names}")
 
@@ -113,7 +128,7 @@ def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
 def _held_names(held: Sequence[Held], *, are_pinned: bool) -> str:
     security = {name for one in held for name in one.security if (name in one.pinned) == are_pinned}
     others = {name for one in held for name in one.others if (name in one.pinned) == are_pinned}
-    fixes = f" ({counted(len(security), 'security fix')})" if security else ""
+    fixes = f" ({counted(len(security), 'security update')})" if security else ""
     return first_of([*sorted(security), *sorted(others - security)], NAMED) + fixes
 
 
@@ -126,8 +141,12 @@ def findings(by_kind: Sequence[Sequence[Finding]]) -> Iterator[ReportItem]:
         yield ReportItem(name=f"{total} open. {'; '.join(titles[:NAMED])}{more}", tone="warn", path="/console/findings")
 
 
+def _own_items(entries: Iterable[Entry]) -> list[ReportItem]:
+    return _merged([(entry, own_item.brief(entry)) for entry in entries])
+
+
 def _merged(pairs: Sequence[tuple[Entry, ReportItem]]) -> list[ReportItem]:
-    """Return one item for those that say the same; advice that names the order of each gives way to their pages."""
+    """Return one item for those that say the same; if their actions differ, it refers to the full report."""
     groups: dict[tuple[str, ...], list[tuple[Entry, ReportItem]]] = {}
     for entry, item in pairs:
         groups.setdefault((item.status, *item.lines), []).append((entry, item))
@@ -135,10 +154,10 @@ def _merged(pairs: Sequence[tuple[Entry, ReportItem]]) -> list[ReportItem]:
     for group in groups.values():
         first = group[0][1]
         if group[1:]:
-            is_shared = all(item.advice == first.advice for _, item in group)
-            advice = first.advice if is_shared else "The page of each order says what to do."
+            if first.record and any(item.advice != first.advice for _, item in group):
+                first = first.with_record(first.record.replacing(action=SEE_FULL_REPORT))
             path = first.path if all(item.path == first.path for _, item in group) else "/console/orders"
-            first = replace(first, name=_names([entry for entry, _ in group]), place="", advice=advice, path=path)
+            first = replace(first, name=_names([entry for entry, _ in group]), place="", path=path)
         else:
             singles.append(first)
         merged.append(first)
@@ -154,7 +173,7 @@ def _is_plain(entry: Entry) -> bool:
 
 def _after_patch(entry: Entry) -> str:
     pending = entry.pending_words
-    return f"{pending} (held back: {entry.suspects})" if pending and entry.suspects else pending
+    return f"{pending} (held: {entry.suspects})" if pending and entry.suspects else pending
 
 
 def _names(entries: Sequence[Entry]) -> str:

@@ -2,8 +2,11 @@
 
 from collections.abc import Sequence
 
+from nanny_ops.control.reports.results import Result
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, ReportTarget
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -11,13 +14,25 @@ from nanny_ops.protocol.verdict import TargetVerdict
 NAMED = 10
 #: Targets that a line of the summary names.
 IN_A_LINE = 7
-_KINDS = {"lxc": "container", "qemu": "VM"}
+_KINDS = {"lxc": "CT", "qemu": "VM"}
+_WORDS: dict[str, str] = {
+    Result.PATCHED: "updated",
+    Result.PARTLY_DONE: "partly updated",
+    Result.NOT_REBOOTED: "updated but not rebooted",
+    Result.LEFT_OUT: "could not be patched",
+}
 
 
-def item_of(item: ReportTarget, *lines: str) -> ReportItem:
-    """Return the item of a target, with its result and the page of its order."""
+def item_of(item: ReportTarget, record: ResultRecord | None = None) -> ReportItem:
+    """Return the item of a target, linked to its task. The headline is its result unless the record has a headline."""
     path, tone = f"/console/orders/{item.order_id}" if item.order_id else "", verdict_of(item).tone
-    return ReportItem(name=item.name, place=place_of(item), status=item.result, tone=tone, lines=[*lines], path=path)
+    record = result_record.merged(record, result_record.of(result_words(item.result)))
+    return ReportItem(name=item.name, place=place_of(item), tone=tone, path=path).with_record(record)
+
+
+def result_words(result: str) -> str:
+    """Return a result for people; programs read the value of ``Result``."""
+    return _WORDS.get(result, result)
 
 
 def verdict_of(item: ReportTarget) -> TargetVerdict:
@@ -38,9 +53,9 @@ def names_of(targets: Sequence[ReportTarget]) -> str:
 
 
 def package_lines(security: Sequence[str], others: Sequence[str], removed: Sequence[str]) -> list[str]:
-    """Return a line for security fixes, one for other updates, without versions, and one for removals."""
+    """Return a line for security updates, one for other updates, without versions, and one for removals."""
     groups = (
-        ("security fix", security),
+        ("security update", security),
         ("other update" if security else "update", [text.partition(" ")[0] for text in others]),
         ("removed package", removed),
     )

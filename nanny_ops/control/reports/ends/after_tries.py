@@ -1,4 +1,4 @@
-"""The end of a guest's tries: how it is now, what is held and why, what was discarded, and what to do."""
+"""The result of a guest's test installations: its health, the held updates, the data loss and the next step."""
 
 from dataclasses import dataclass, replace
 
@@ -15,6 +15,7 @@ from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import item_of, verdict_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol import search_result
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import restored
@@ -46,24 +47,20 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     """Return the end of a target's tries; None if it has had none, or its last failure tells how it is."""
     if (tries := _read(tx, verdict_of(target))) is None:
         return None
-    record = tries.record
     missing, fixes = _missing(tx, tries)
-    told = tries_story.of(tx, tries, lacks_fixes=bool(fixes))
-    told = replace(told, summary=f"{told.summary} {_installed(target, tries, fixes)}".lstrip())
-    lines = [*told.facts(), *explanation.lines(tx, tries.patch.id)]
-    result = Result.PATCHED.value if record.kept else target.result
-    status = f"{result}, updates held back" if record.held else result
-    item = replace(
-        item_of(replace(target, order_id=tries.patch.id), *lines),
-        status=status,
-        tone="warn" if told.next_step else "ok",
-        advice=told.next_step,
-        headlines=len(lines),
-        suspect=told.cause,
+    record = tries_story.of(tx, tries, lacks_fixes=bool(fixes)).as_record()
+    record = record.replacing(installed=_installed(target, tries)).adding(
+        pending=f"security updates: {join_names(fixes)}" if fixes else None,
+        note=explanation.lines(tx, tries.patch.id),
     )
     today = condition.of(tries.history)
-    if today.may_be_broken:
-        item = replace(item, status=f"{today.words}, {status}", tone="bad")
+    headline = search_result.headline(tries.record)
+    item = item_of(
+        replace(target, order_id=tries.patch.id),
+        record.replacing(f"{today.words}; {headline}" if today.may_be_broken else headline),
+    )
+    item = replace(item, tone="bad" if today.may_be_broken else "warn" if item.advice else "ok")
+    result = Result.PATCHED.value if tries.record.kept else target.result
     has_loss = tries.has_loss and today.may_be_broken
     return End(item=item, result=result, held=tries.held, missing=missing, fixes=fixes, has_loss=has_loss)
 
@@ -113,14 +110,11 @@ def _missing(tx: Tx, tries: Tries) -> tuple[set[str], list[str]]:
     return missing, sorted(missing & fixes)
 
 
-def _installed(target: ReportTarget, tries: Tries, fixes: list[str]) -> str:
-    installed = "No update was installed"
-    if tries.record.kept:
-        installed = f"It got {counted(tries.record.installed, 'update')}"
-        if target.security:
-            installed += f", with {counted(len(target.security), 'security fix')}"
-    lacks = f" Security fixes not installed: {join_names(fixes)}." if fixes else ""
-    return f"{installed}.{lacks}"
+def _installed(target: ReportTarget, tries: Tries) -> str:
+    if not tries.record.kept:
+        return "no updates"
+    number = counted(tries.record.installed, "other update" if tries.record.held else "update")
+    return f"{number}, including {counted(len(target.security), 'security update')}" if target.security else number
 
 
 def _has_failed_at_reboot(tx: Tx, patch: StoredOrder) -> bool:

@@ -13,41 +13,32 @@ from nanny_ops.control.patching.failure import (
     failure_history,
     held_suspects,
     held_versions,
-    left_broken,
     next_steps,
     patch_story,
-    story,
 )
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.reports import arrears, images, patched, results
+from nanny_ops.control.reports import arrears, patched, results
 from nanny_ops.control.reports.ends import after_tries
 from nanny_ops.control.reports.ends.after_tries import End
 from nanny_ops.control.reports.held_back import HeldItems
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.subject import Subject
-from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
+from nanny_ops.control.reports.target_item import NAMED, item_of, verdict_of
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list, next_run
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
-from nanny_ops.protocol.patch_report import SOURCE_FAULTS, RemainingPackage, restored
+from nanny_ops.protocol.patch_report import RemainingPackage, restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, Breakage, TargetVerdict
+from nanny_ops.protocol.verdict import LEVELS, PASSED, TargetVerdict
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
-#: The status of an item for a warning, where the words of its code do not fit one target.
-_DUTIES = {
-    "no_protection": "patched unprotected",
-    "reboot_required": "needs a reboot",
-    "downgraded": "one update downgraded",
-    "security_updates_left": "security updates left",
-}
-#: The warnings whose detail says all.
-_TOLD_BY_DETAIL = frozenset({"no_protection", "left_out", "left_for_node", "replacement_left", *SOURCE_FAULTS})
 #: The reasons of a verdict that account for pending security updates.
 FIXES_LEFT = ("security_updates_left", "left_for_node")
 #: The reasons that name packages which a patch has left.
@@ -59,7 +50,7 @@ PENDING = {
     "security updates": "security updates pending",
     "updates": "updates pending",
     "image updates": "image updates pending",
-    "unknown": "updates not known",
+    "unknown": "update status unknown",
 }
 #: The patch status by target and name.
 Status = Mapping[tuple[str, str], UpkeepRow]
@@ -98,6 +89,8 @@ class Entry:
     has_halted: bool
     #: Whether it is known to be broken, by this run or an earlier one.
     needs_repair: bool
+    #: Whether this run rolled it back at least once, also if later test installations updated it.
+    was_rolled_back: bool
 
     @property
     def needs_attention(self) -> bool:
@@ -189,9 +182,15 @@ def of_targets(
                 suspects="" if held.items() else _suspects(tx, subject.team_id, row),
                 has_halted=target.name in causes and bool(end or troubles),
                 needs_repair=(key in held.damaged and verdict.level != "unknown") or bool(end and end.has_loss),
+                was_rolled_back=_was_rolled_back(judged),
             )
         )
     return entries
+
+
+def _was_rolled_back(target: ReportTarget) -> bool:
+    """Return whether a rollback discarded changes of a target, or may have before it failed."""
+    return target.result == Result.ROLLED_BACK or bool(verdict_of(target).discarded())
 
 
 def _left_for_others(tx: Tx, target: ReportTarget) -> list[RemainingPackage]:
@@ -300,52 +299,33 @@ def page_of(row: UpkeepRow) -> str:
 
 
 def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportItem:
-    """Return the item of a target that is degraded, unknown or failed; ``proposed`` are orders with a hold."""
-    verdict, is_undone = verdict_of(item), item.result == Result.ROLLED_BACK
-    patch = order_store.find(tx, item.order_id)
-    # The order has the other updates, and the outlook their number.
-    undone = [f"Undone: {line}" for line in package_lines(item.security, (), ())] if is_undone else []
-    kept = []
-    if item.result == Result.PARTLY_DONE and verdict.changed and (packages := patched.packages([item])):
-        kept = [f"Installed: {packages}."]
-    told, state = patch_story.of_any(tx, patch, verdict, item.target), ""
-    if patch is not None and is_undone and told.is_restored and verdict.breakage:
-        told = replace(told, summary="")  # its status says that it was rolled back
-        if next_steps.is_superseded(tx, patch):
-            state, undone = story.RESTORED, []
-        elif next_steps.goes_on(tx, patch) and not left_broken.condition_of(tx, patch).may_be_broken:
-            lacks = f", and still lacks {counted(len(item.security), 'security fix')}" if undone else ""
-            state, undone = f"{patch_story.after_rollback(tx, patch)}{lacks}.", []
-    advice = [state, told.next_step]
+    """Return the item of a target that is degraded, unknown or failed; ``proposed`` are tasks with a proposed hold."""
+    verdict, patch = verdict_of(item), order_store.find(tx, item.order_id)
+    record = patch_story.of_any(tx, patch, verdict, item.target).as_record()
+    if item.result == Result.PARTLY_DONE and verdict.changed:
+        record = record.adding(installed=patched.packages([item]).listed())
+    is_outdated = patch is not None and verdict.is_restored and verdict.breakage and next_steps.is_superseded(tx, patch)
+    if item.result == Result.ROLLED_BACK and item.security and not is_outdated:
+        record = record.adding(pending=f"security updates undone by the rollback: {first_of(item.security, NAMED)}")
     if item.order_id in proposed:
-        advice.append("'nanny-ops hold proposals' shows how to hold the suspect back.")
-    first = [*told.headlines(), *explanation.lines(tx, item.order_id)]
-    status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
-    return replace(
-        item_of(item, *first, *told.notes, *kept, *undone),
-        status=item.result if status == "failed" else status,
-        advice=" ".join(filter(None, advice)),
-        headlines=len(first) if verdict.breakage else 0,
-        suspect=told.cause if verdict.level in DOWN else (verdict.breakage or Breakage()).suspect,
-    )
+        record = record.adding(action="to hold the suspected update, see 'nanny-ops hold proposals'")
+    return item_of(item, record.adding(note=explanation.lines(tx, item.order_id)))
 
 
 def _warnings(item: ReportTarget, chosen: Held, days: int, held: Collection[str]) -> Iterator[ReportItem]:
-    """Yield an item for each warning; another item says why the packages ``held`` were left."""
+    """Yield an item for each warning; another item says why the packages ``held`` were skipped."""
     verdict = verdict_of(item)
     if verdict.level not in PASSED:
         return
     for reason in (reason for reason in verdict.reasons if reason.entry.level == "warning"):
-        lines = [reason.detail if reason.code in _TOLD_BY_DETAIL else reason.describe()]
-        advice = replace(verdict, reasons=[reason]).remedy(item.target, item.order_id)
-        if reason.code == "reboot_required" and not (reason.names or reason.detail):
-            lines = []  # its status says as much
-        elif reason.code == "security_updates_left" and chosen.overdue:
-            lines.append(f"Held back for more than {counted(days, 'day')}: {first_of(chosen.overdue, NAMED)}.")
-            advice = "Check whether the hold is still needed."
+        actions = replace(verdict, reasons=[reason]).actions(item.target, item.order_id)
+        record = reason.record().adding(action=actions)
+        if reason.code == "security_updates_left" and chosen.overdue:
+            overdue = f"{first_of(chosen.overdue, NAMED)}, for more than {counted(days, 'day')}"
+            record = record.replacing(held=overdue, action="check whether the hold is still needed")
         elif reason.code == "security_updates_left" and set(reason.names) <= set(held):
-            lines, advice = [], ""
-        yield replace(item_of(item, *lines), status=_DUTIES.get(reason.code, reason.entry.words), advice=advice)
+            record = record.only()
+        yield item_of(item, record)
 
 
 def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | None:
@@ -358,18 +338,22 @@ def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | N
     if item.result == Result.CHECKED and row.package_state == row.state:  # its own item has the packages
         return None
     if row.package_state == "up_to_date" or (row.package_state == "pending" and not pending):  # or all are held
-        has_images = row.images is not None and bool(row.images.pending or row.images.unknown)
-        return images.left(item, row, page_of(row)) if has_images else None
+        return _pending_images(item, row)
     verdict = verdict_of(item)
     if verdict.level == "unknown" and verdict.changed is None:  # the numbers are from before a patch that was cut off
         pending = security = 0
-    fixes = f", with {at_least(counted(security, 'security fix'), row.unrated)}" if security else ""
-    numbers = f"{counted(pending, 'update')}{fixes}." if pending else "Its updates are not known."
-    return ReportItem(
-        name=item.name,
-        place=place_of(item),
-        status="security updates" if security else "updates" if pending else "unknown",
-        tone="warn" if security else "plain",
-        lines=[numbers, row.why if item.result in DONE else ""],  # else it repeats the reason of the failure
-        path=page_of(row),
+    fixes = f", including {at_least(counted(security, 'security update'), row.unrated)}" if security else ""
+    record = result_record.of(
+        "security updates" if security else "updates" if pending else "unknown",
+        pending=f"{counted(pending, 'update')}{fixes}" if pending else "unknown whether updates are available",
+        note=phrases.value(row.why) if item.result in DONE else None,  # else it repeats the reason of the failure
     )
+    return replace(item_of(item, record), tone="warn" if security else "plain", path=page_of(row))
+
+
+def _pending_images(item: ReportTarget, row: UpkeepRow) -> ReportItem | None:
+    """Return the item of a guest whose packages are up to date, if its images are not."""
+    if row.images is None or not (row.images.pending or row.images.unknown):
+        return None
+    record = result_record.of("image updates" if row.images.pending else "unknown", pending=phrases.value(row.why))
+    return replace(item_of(item, record), tone="plain", path=page_of(row))
