@@ -6,9 +6,12 @@ from dataclasses import replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.failure import story
 from nanny_ops.control.patching.store import observation_store
-from nanny_ops.control.reports import notes
+from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.plural import counted, first_of
+
+#: The failures and targets that the report lists.
+NAMED = 5
 
 
 def marked(tx: Tx, team_id: str, targets: Sequence[ReportTarget]) -> list[ReportTarget]:
@@ -27,20 +30,20 @@ def _observed(target: ReportTarget, unwatched: list[str]) -> ReportTarget:
     facts = target.facts | {"observed": []}
     if unwatched:
         facts["unwatched"] = [" ".join(unwatched)]
-    facts = {kind: facts[kind] for kind in notes.SENTENCES if kind in facts}
-    return replace(target, facts=facts, notes=notes.sentences(facts))
+    facts = patch_facts.ordered(facts)
+    return replace(target, facts=facts, notes=patch_facts.notes(facts))
 
 
 def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
     """Yield an item for each of the first few failures that need no attention."""
     lines = story.weak_symptoms(tx, [team_id])
-    yield from (ReportItem(name=f"Failure on {line}") for line in lines[: notes.NAMED])
-    if others := lines[notes.NAMED :]:
+    yield from (ReportItem(name=f"Failure on {line}") for line in lines[: NAMED])
+    if others := lines[NAMED :]:
         yield ReportItem(name=f"'nanny-ops status' lists {counted(len(others), 'further failure')}")
 
 
 def unread(tx: Tx, team_id: str) -> Iterator[ReportItem]:
     """Yield one item for the targets whose last regression check was incomplete."""
     if found := story.unread(tx, [team_id]):
-        name = f"The last monitoring check was incomplete on {first_of(list(found), notes.NAMED)}"
-        yield ReportItem(name=name, lines=[f"{target}: {why}" for target, why in found.items()][: notes.NAMED])
+        name = f"The last monitoring check was incomplete on {first_of(list(found), NAMED)}"
+        yield ReportItem(name=name, lines=[f"{target}: {why}" for target, why in found.items()][: NAMED])

@@ -11,14 +11,13 @@ from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance import verdict as maintenance_verdict
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.package import GONE
-from nanny_ops.control.reports import notes
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.store import Change, Child
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import recheck
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic import patch_facts, target_key
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.logic.waiting_updates import removal_command
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -220,13 +219,13 @@ def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: M
     rechecked = facts.rechecked if changes else None
     report, search = restored(details.get(newest, {})), _verdict(facts).search
     held = [one.name for one in search.held] if search else []
-    noted = notes.of(report, rebooted=rebooted, rechecked=rechecked, explained=held) if is_kept else {}
+    noted: patch_facts.Facts = {}
+    if is_kept:
+        noted = patch_facts.of(report, changed=bool(changes), rebooted=rebooted, rechecked=rechecked, explained=held)
     if kept_back := noted.get("needs_removal"):
         noted["removal_commands"] = [f"'{removal_command(kept_back, facts.target.partition(':')[2], facts.name)}'"]
-    noted = notes.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
-    # A later check overrules that of the patch, and one after a lasting loss compares with a state that had the loss.
-    if _verdict(facts).level in DOWN or _verdict(facts).has_lasting_loss:
-        noted.pop("checked", None)
+    noted = patch_facts.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
+    noted = patch_facts.agreeing_with(noted, _verdict(facts))
     only_counts = patch is not None and (
         reason == patch.reason or bool(facts.kept and search and search.stop != "obstacle")
     )
@@ -244,7 +243,7 @@ def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: M
         rebooted=rebooted or facts.was_rebooted,
         unprotected=(patch and patch.unprotected) or "",
         lost=(patch and patch.lost) or "",
-        notes=notes.sentences(noted),
+        notes=patch_facts.notes(noted),
         facts=noted,
         verdict=_verdict(facts),
     )
