@@ -144,7 +144,7 @@ def build(
 
 
 def _severity(subject: Subject, parts: _Parts) -> Severity:
-    """Return the severity that programs read. A run with test installations is a warning, even if it leaves nothing to do."""
+    """Return the severity that programs read. A run with test installations is always at least a warning."""
     tones = {item.tone for item in _attention(parts)}
     if "bad" in tones:
         return "failure"
@@ -335,7 +335,8 @@ def _lead(
     elif end is not None and (until := local_times.local(end, zone)) != period:
         period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
-    remains = "The run is not finished." if subject.parent is not None and subject.parent.status in OPEN else ""
+    is_open = subject.parent is not None and subject.parent.status in OPEN
+    remains = "The run is not finished." if is_open and subject.state != "halted" else ""  # the title states a halt
     return " ".join([f"{period}.", *_overview(parts, len(attention), is_running=is_running), remains, note])
 
 

@@ -29,10 +29,11 @@ class Stop(NamedTuple):
 
 _RUN_NOW = "to start the schedule now, run 'nanny-ops schedule run {schedule}'"
 _ABORTS = {
-    "rollout": "to cancel the remaining patches, run 'nanny-ops rollout abort {id}'",
-    "maintenance": "to migrate all guests back and end the maintenance, run 'nanny-ops maintenance abort {id}'",
+    "rollout": "or cancel the remaining patches with 'nanny-ops rollout abort {id}'",
+    "maintenance": "or migrate all guests back and end the maintenance with 'nanny-ops maintenance abort {id}'",
 }
-_RESUME = ("to continue, run 'nanny-ops {kind} resume {id}'", "{abort}")
+_RESUME = ("continue with 'nanny-ops {kind} resume {id}'", "{abort}")
+_AFTER_FAILURE = ("fix the cause, then continue with 'nanny-ops {kind} resume {id}'", "{abort}")
 _WAITS = "no further patch starts until you resume or abort the {kind}"
 #: The states of a run or its parent that need attention.
 STOPS = {
@@ -40,7 +41,7 @@ STOPS = {
     "lost": Stop("", "warn", actions=("run 'nanny-ops patch list' to see the results that the agents delivered",)),
     "blocked": Stop("blocked", "bad", "no patch starts until you resume or abort the earlier {kind}", _RESUME),
     "failed": Stop("failed", "bad", actions=("fix the cause of the failure",)),
-    "halted": Stop("halted", "bad", f"{_WAITS}, not even in a later window", _RESUME),
+    "halted": Stop("halted", "bad", f"{_WAITS}, not even in a later window", _AFTER_FAILURE),
     "paused": Stop("paused", "warn", _WAITS, _RESUME),
     "awaiting_approval": Stop(
         "awaits approval", "warn", actions=("to review and approve the plan, run 'nanny-ops rollout approve {id}'",)
@@ -49,7 +50,7 @@ STOPS = {
     "aborted": Stop("aborted", "warn"),
 }
 #: Replaces the advice to resume, if the next run takes the place of the halted run.
-CONTINUES = "the next scheduled run continues without the failed guests and updates"
+CONTINUES = "the next scheduled run patches the remaining guests"
 _STEPS = {
     "plan": "planning",
     "scan": "the update check",
@@ -112,7 +113,7 @@ def _node_state(node: MaintenanceNode) -> str:
     done = [word for word, is_done in (("updated", node.patched), ("rebooted", node.rebooted)) if is_done]
     step = _STEPS.get(node.step, node.step)
     states = {"pending": "not started", "running": f"stopped at {step}", "failed": f"failed at {step}"}
-    states |= {"done": "finished", "skipped": "skipped"}
+    states |= {"done": "back in service" if done else "finished", "skipped": "skipped"}
     return ", ".join([*done, states.get(node.state, node.state), *(["still in maintenance"] if node.drained else [])])
 
 

@@ -366,7 +366,7 @@ def _headline(client: Client, run_id: str) -> str:
         report = client.report(run_id)
     except NannyError:  # the row then has the run's own result
         return ""
-    return report.title.removeprefix(report.name).lstrip(": ")
+    return report.headline or report.title.removeprefix(report.name).lstrip(": ")
 
 
 def _to_reset(context: typer.Context, unset: list[str] | None) -> list[str]:

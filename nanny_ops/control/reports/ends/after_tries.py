@@ -29,7 +29,7 @@ OF_THE_WAY = frozenset({*SEARCHED, Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED
 
 @dataclass(frozen=True, kw_only=True)
 class End:
-    """A guest that has passed its last check; its item has advice only if it needs attention."""
+    """A guest that passed its last health check."""
 
     item: ReportItem
     #: That of all its tries together.
@@ -41,6 +41,8 @@ class End:
     fixes: list[str]
     #: Whether it has lost a function that no rollback has brought back, and still lacks that.
     has_loss: bool
+    #: Whether there is something to do, a failure outlasted its rollback, or the search is not finished.
+    needs_attention: bool
 
 
 def of(tx: Tx, target: ReportTarget) -> End | None:
@@ -59,10 +61,20 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
         replace(target, order_id=tries.patch.id),
         record.replacing(f"{today.words}; {headline}" if today.may_be_broken else headline),
     )
-    item = replace(item, tone="bad" if today.may_be_broken else "warn" if item.advice else "ok")
+    is_unfinished = tries.record.stop != "done" and not condition.needs_repair_check(tries.history)
+    needs_attention = bool(item.advice) or tries.has_loss or today.may_be_broken or is_unfinished
+    item = replace(item, tone="bad" if today.may_be_broken else "warn" if needs_attention else "ok")
     result = Result.PATCHED.value if tries.record.kept else target.result
     has_loss = tries.has_loss and today.may_be_broken
-    return End(item=item, result=result, held=tries.held, missing=missing, fixes=fixes, has_loss=has_loss)
+    return End(
+        item=item,
+        result=result,
+        held=tries.held,
+        missing=missing,
+        fixes=fixes,
+        has_loss=has_loss,
+        needs_attention=needs_attention,
+    )
 
 
 def without_way(verdict: TargetVerdict) -> TargetVerdict:

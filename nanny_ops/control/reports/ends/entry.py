@@ -95,7 +95,7 @@ class Entry:
     @property
     def needs_attention(self) -> bool:
         """Return whether there is something for an admin to do or to read."""
-        has_advice = any(item.advice for item in (self.held_back, self.end.item if self.end else None) if item)
+        has_advice = bool(self.held_back and self.held_back.advice) or bool(self.end and self.end.needs_attention)
         return bool(self.troubles) or has_advice or self.has_open_fixes or self.is_behind or self.has_halted
 
     @property

@@ -23,6 +23,8 @@ SHOPS = ("shop1", "shop2")
 GUESTS = {"dns": BASE, "wiki": [*BASE, "libc6"], "mail": BASE} | {name: [*BASE, "webshop"] for name in SHOPS}
 FAILURE = ServiceChange(kind="service", name="webshop.service", how="failed", lost=True, text="webshop.service failed")
 LOG = SavedEvidence(subject="webshop.service", line="the setting legacy_cart has been removed")
+#: Seconds from the snapshot to the rollback.
+DISCARDED = {"shop1": 55, "shop2": 48}
 FAULTY = "webshop"
 
 
@@ -34,7 +36,9 @@ class Fleet(PackagedFleet):
         report = done.report or PatchReport()
         if done.outcome == "rolled_back":
             watch = Watch(result="broken", reason=f"{FAILURE.text}.", lost=[FAILURE])
-            return replace(done, report=replace(report, watch=watch, evidence=[LOG], discarded_seconds=55))
+            return replace(
+                done, report=replace(report, watch=watch, evidence=[LOG], discarded_seconds=DISCARDED[job.machine.name])
+            )
         if done.outcome == "unhealthy":
             return replace(done, report=replace(report, evidence=[LOG]))
         if done.outcome == "ok" and job.kind == "apply":
@@ -71,7 +75,7 @@ def test_run_with_rollbacks_states_them_in_the_subject_and_lists_the_data_loss_f
     assert report["title"] == 'Patch run "weekly": 2 guests rolled back, then updated; 3 more updated'
     assert "Nothing needs attention" not in report["body"]
     assert report["body"].index("Data loss:") < report["body"].index("PATCHED")
-    assert (report["severity"], fleet.last_report().needs_attention) == ("warning", False)
+    assert (report["severity"], "NEEDS ATTENTION" in report["body"]) == ("warning", False)
     assert len(f"{report['short']}\n{report['url']}") <= short_report.LIMIT
     assert all(name in report["short"] for name in (*SHOPS, "Data loss: changes made from"))
 
@@ -101,5 +105,7 @@ def test_halted_maintenance_states_each_node_and_the_commands(site: Site, nodes:
     nodes.run(0)  # the agents send a heartbeat
     *_, report = mails(site, nodes)
     golden_message.compare_mail("maintenance-halted", report)
-    assert all(state in report["body"] for state in ("pve1: updated", "pve2: failed at the patch", "pve3: not started"))
+    assert all(
+        state in report["body"] for state in ("pve1: updated", "pve2: stopped at the patch", "pve3: not started")
+    )
     assert all(f"'nanny-ops maintenance {verb} {nodes.key}'" in report["body"] for verb in ("resume", "abort"))

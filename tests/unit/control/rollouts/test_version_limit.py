@@ -9,7 +9,6 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import hold_proposal
-from nanny_ops.control.reports import notes
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import version_limit
 from nanny_ops.control.rollouts.state import Run
@@ -17,6 +16,7 @@ from nanny_ops.control.rollouts.store import rollout_store, tested_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.helper.authorizer import MAX_WORD
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
+from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, StaleService, System
@@ -238,13 +238,14 @@ def test_the_morning_report_names_what_was_untested_or_not_restarted() -> None:
             for name, why in {"tls": "tested_gone", "a": "untested", "b": "newer_than_tested", "c": "too_new"}.items()
         ],
     )
-    assert notes.sentences(notes.of(report, rebooted=False, rechecked=None)) == [
-        "Restart required: docker.service (never restarted by an order).",
-        "Installed though no canary had that version: sql.",
-        "Left, since the tested version is not offered: tls.",
-        "Left, since no canary had that version: a, b.",
-        "Left until the minimum age is reached: c.",
+    assert patch_facts.notes(patch_facts.of(report, changed=False, rebooted=False)) == [
+        f"Pending: restart of services that still use replaced files: {report.to_restart()[0]}",
+        "Pending: tls (the tested version is no longer available)",
+        "Pending: a, b (no canary tested this version)",
+        "Pending: c (below the minimum age)",
+        "Note: installed in a version that no canary tested: sql",
     ]
+    assert report.to_restart()[0].startswith("docker.service (never restarted")
 
 
 @pytest.mark.safeguard

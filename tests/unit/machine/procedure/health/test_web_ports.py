@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.control.reports import notes
 from nanny_ops.machine.procedure.health import difference
 from nanny_ops.machine.procedure.health.asking import coverage, questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.web import pages, web_ports
+from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.patch_report import PatchReport, Watch
 from tests.unit.machine.procedure.health.test_serving import OLD, server, watch
 
@@ -75,7 +75,7 @@ def test_only_the_application_of_a_guest_is_named_as_unasked() -> None:
 def test_the_report_names_an_unasked_application_and_no_system_daemon() -> None:
     covered = coverage.of(guest(3000))
     report = PatchReport(watch=Watch(result="healthy", **covered._asdict()))
-    assert notes.of(report, rebooted=False, rechecked=None)["only_running"] == ["app.service"]
+    assert patch_facts.of(report, changed=True, rebooted=False)["only_running"] == ["app.service"]
 
 
 def test_a_setup_page_is_not_compared_with_the_look_of_an_earlier_release() -> None:

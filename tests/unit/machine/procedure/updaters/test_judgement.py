@@ -2,11 +2,11 @@
 
 import pytest
 
-from nanny_ops.control.reports import notes
 from nanny_ops.machine.procedure.health import updater_suspects
 from nanny_ops.machine.procedure.job_facts import UpdaterRun
 from nanny_ops.machine.procedure.updaters import community, holds, judgement, survey, transcript
 from nanny_ops.machine.procedure.updaters.launch import Ended
+from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, Suspect
 
 RAW = "https://raw.githubusercontent.com/community-scripts/ProxmoxVE"
@@ -170,8 +170,8 @@ def test_the_report_quotes_a_breaking_change_once(after: str, why: str) -> None:
     result = judged(OLD, after, output).result
     assert result.why == why
     assert result.describe(rolled_back=False).endswith(WARNING)
-    facts = notes.of(PatchReport(updater_results=[result]), rebooted=False, rechecked=None)
-    assert " ".join(notes.sentences(facts)).count(WARNING) == 1
+    facts = patch_facts.of(PatchReport(updater_results=[result]), changed=True, rebooted=False)
+    assert " ".join(patch_facts.notes(facts)).count(WARNING) == 1
 
 
 @pytest.mark.parametrize("code", [0, 1])
