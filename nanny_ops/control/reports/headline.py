@@ -3,11 +3,11 @@
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports.ends.entry import Entry
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.target_item import verdict_of
+from nanny_ops.protocol import held_text
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.text.plural import counted, noun_for
@@ -46,7 +46,7 @@ def of(entries: Sequence[Entry], held: Collection[Version]) -> str:
     if not phrases and entries:
         phrases.append("nothing to install")
     if held and not any(entry.was_rolled_back for entry in entries):
-        phrases.append(f"{counted(len(held), 'update') if len(held) > 1 else held_versions.describe(held)} held")
+        phrases.append(f"{counted(len(held), 'update') if len(held) > 1 else held_text.describe(held)} held")
     return "; ".join(phrases)
 
 

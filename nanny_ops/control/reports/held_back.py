@@ -37,7 +37,6 @@ from nanny_ops.protocol.text.plural import counted
 
 HEADING = "Held back"
 UNTIL_REPAIRED = "each run checks the health, and installs no updates until the fault is repaired"
-RELEASE_FIXES = "Remove the hold of each security update that did not cause the problem."
 HOLDS = "/console/holds"
 #: The names of targets, by a version, what that version did, and whether it is still held.
 _SparedTargets = dict[tuple[Version, str, bool], dict[Place, str]]
@@ -297,7 +296,7 @@ def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tu
         held=held_text.held_by_proof(proofs),
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         note=f"to try again, run: {held_versions.release_command(blamed)}" if blamed else None,
-        planned="later runs install all other updates",
+        planned=held_versions.outlook(own),
     )
     if undone := [item for item in held if (item.name, item.version) not in proofs]:
         record = result_record.merged(record, _undone(own, undone, where))
@@ -313,14 +312,9 @@ def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tu
 def _undone(own: FailureHistory, packages: Sequence[PlannedPackage], where: tuple[str, str]) -> ResultRecord:
     """Return the holds of the versions that an admin downgraded or rolled back."""
     versions = [(item.name, item.version) for item in packages]
-    ways = {
-        "a downgrade": [one for one in versions if one in own.downgraded],
-        "a manual rollback": [one for one in versions if one not in own.downgraded],
-    }
-    which = "a hold, run a command like" if versions[1:] else "the hold, run"
     has_fix = any(item.security for item in packages)
     return result_record.of(
-        held=[f"{held_text.describe(some)}, after {way}" for way, some in ways.items() if some],
-        note=f"to remove {which}: {held_versions.release_command(versions[:1], *where)}",
+        held=held_versions.undone(versions, own.downgraded),
+        note=held_versions.how_to_release(versions, *where),
         action="remove the hold of each security update that did not cause the problem" if has_fix else None,
     )

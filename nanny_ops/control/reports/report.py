@@ -10,7 +10,7 @@ from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.maintenance import own_snapshots
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import dangerous_pins, held_versions, pinned_fixes
+from nanny_ops.control.patching.failure import dangerous_pins, pinned_fixes
 from nanny_ops.control.reports import (
     applications,
     arrears,
@@ -39,7 +39,7 @@ from nanny_ops.control.reports.target_item import NAMED, item_of, verdict_of
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol import record_text, result_record
+from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.logic import not_running
@@ -385,7 +385,7 @@ def _pinned(tx: Tx, team_id: str) -> list[ReportItem]:
     """Return an item for each target with dangerous pins, and for each set of pinned security updates."""
     groups: dict[str, list[pinned_fixes.PinnedFixes]] = {}
     for one in pinned_fixes.of_team(tx, team_id):
-        groups.setdefault(held_versions.describe(one.versions), []).append(one)
+        groups.setdefault(held_text.describe(one.versions), []).append(one)
     items = [
         ReportItem(name=one.title, tone="warn", lines=[one.advice], path=held_back.HOLDS)
         for one in dangerous_pins.of_teams(tx, [team_id])

@@ -12,7 +12,7 @@ from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
 from nanny_ops.control.patching.failure import (
     failure_history,
     held_suspects,
-    held_versions,
+    left_broken,
     next_steps,
     patch_story,
 )
@@ -28,7 +28,7 @@ from nanny_ops.control.reports.target_item import NAMED, item_of, verdict_of
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list, next_run
-from nanny_ops.protocol import result_record
+from nanny_ops.protocol import held_text, result_record
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.patch_report import RemainingPackage, restored
@@ -270,7 +270,7 @@ def _suspects(tx: Tx, team_id: str, row: UpkeepRow | None) -> str:
         for suspect in held_suspects.of_teams(tx, [team_id])
         if any((target.target, target.name) == (row.target, row.name) for target in suspect.targets.values())
     ]
-    return held_versions.describe(versions) if versions else ""
+    return held_text.describe(versions) if versions else ""
 
 
 def _says_next_step(tx: Tx, target: ReportTarget) -> bool:
@@ -304,7 +304,11 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     record = patch_story.of_any(tx, patch, verdict, item.target).as_record()
     if item.result == Result.PARTLY_DONE and verdict.changed:
         record = record.adding(installed=patched.packages([item]).listed())
-    is_outdated = patch is not None and verdict.is_restored and verdict.breakage and next_steps.is_superseded(tx, patch)
+    is_outdated = False
+    if patch is not None and verdict.is_restored and verdict.breakage:
+        is_outdated = next_steps.is_superseded(tx, patch)
+        if not (is_outdated or left_broken.condition_of(tx, patch).may_be_broken):
+            record = record.replacing(status=phrases.value(patch_story.after_rollback(tx, patch)))
     if item.result == Result.ROLLED_BACK and item.security and not is_outdated:
         record = record.adding(pending=f"security updates undone by the rollback: {first_of(item.security, NAMED)}")
     if item.order_id in proposed:
