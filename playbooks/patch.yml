@@ -1,13 +1,17 @@
 # A copy of ansible/collections/ansible_collections/nanny/ops/playbooks/patch.yml; see ./run docs.
 ---
-# With careful, the guests of the play get one rollout with all that a careful schedule does, and the play fails exactly
-# if one needs attention. Other hosts have no snapshot, and are left out.
+# Installs pending updates on the hosts of the inventory. By default it takes no snapshot or backup and runs no health
+# check, so a failed patch cannot be rolled back. One host is patched first, then growing batches: through the node's
+# agent if there is one, otherwise over Ansible's connection. Check mode makes a dry run on each host.
 #
 #   ansible-playbook nanny.ops.patch --inventory nanny.yml -e careful=true
 #
-# Without careful, it patches one host first, then growing batches: by an order if the host has an agent, otherwise over
-# Ansible's own connection. patch_careful gives such an order only a snapshot or backup, the health check, and a
-# rollback if a service fails. Check mode makes a dry run on each host.
+# careful=true patches the guests of the inventory nanny.ops.fleet in a rollout, a canary first. Each guest gets a
+# snapshot or backup, a reboot if required, a health check, and a rollback if the health check fails. The play fails if
+# the report needs attention. All other hosts are skipped, because no snapshot of them can be taken.
+#
+# patch_careful=true keeps the batches. For a patch through an agent, it adds only a snapshot or backup of a guest,
+# service restarts, the health check, and a rollback if a service fails.
 - name: Patch
   hosts: "{{ patch_hosts | default('all') }}"
   serial: "{{ '100%' if careful | default(false) | bool else patch_batches | default([1, '10%', '25%']) }}"
@@ -25,7 +29,7 @@
       ansible.builtin.debug:
         msg: >-
           A patch of {{ inventory_hostname }} by this play has no snapshot or backup, and cannot be rolled back.
-          Guests get one from nanny.ops.night, or with -e careful=true and no patch_protect.
+          To patch guests with a snapshot, run nanny.ops.night, or add -e careful=true and omit patch_protect.
       vars:
         patch_is_careful: "{{ patch_by_rollout or patch_careful | default(false) | bool }}"
         patch_asks_protection: "{{ patch_protect != 'none' if patch_protect is defined else patch_is_careful }}"
@@ -70,16 +74,21 @@
         - nanny.agent_id | default("") != ""
         - not patch_by_rollout or (ansible_check_mode and patch_is_guest)
 
-    - name: Say why an excluded guest is not patched
+    - name: Report that the guest is excluded
       ansible.builtin.debug:
         msg: "{{ patch_order.msg }}"
       when: patch_order.details.kept_by | default("") == "admin"
+
+    - name: Show the result
+      ansible.builtin.debug:
+        msg: "{{ patch_order.msg.splitlines() }}"
+      when: patch_order.record is defined
 
     - name: Patch without an agent
       ansible.builtin.include_role:
         name: nanny.ops.patch
       when: nanny.agent_id | default("") == "" and not patch_by_rollout
 
-    - name: Patch carefully
+    - name: Patch with snapshot, health check and rollback
       ansible.builtin.include_tasks: tasks/patch_carefully.yml
       when: patch_by_rollout

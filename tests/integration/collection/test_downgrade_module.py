@@ -58,5 +58,7 @@ def test_check_mode_only_plans_and_a_second_downgrade_changes_nothing(ansible: A
     assert [update["source"] for update in run["listed"].result["updates"]] == ["nginx", "openssl", "acl"]
     assert "Did you mean nginx?" in run["typo"].result["msg"]
     assert "write acl=2" in run["old"].result["msg"]
+    searched = run["searched"].result
+    assert searched["msg"].startswith(f"app-1000: {searched['record']['headline']}\n  Status: ")
     assert not run["no symptom"].result.get("failed")
     assert downgrader.node.has == {"acl": 1, "nginx": 2, "openssl": 1}

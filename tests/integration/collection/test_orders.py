@@ -106,7 +106,10 @@ def test_failed_order_fails_the_task_with_its_reason(ansible: Ansible, worker: W
     assert run["patched"].how == "failed"
     run = ansible.play([task("patched", "operation", agent_id=worker.agent.id)])
     assert (run.code, run["patched"].how, run["patched"].changed) == (2, "failed", False)
-    assert "disk_full. No room on /var." in run["patched"].result["msg"]
+    result = run["patched"].result
+    assert result["record"] == result["order"]["record"]
+    assert "\n  Failure: " in result["msg"]
+    assert "no room on /var" in result["msg"].lower()
 
 
 def test_the_source_of_events_misses_and_repeats_nothing(

@@ -80,12 +80,14 @@ def test_a_collection_patches_and_names_the_reason_of_a_failure(
 
     assert play["patched"].changed
     assert play["patched"].result["operation"]["outcome"] == "ok"
-    assert play["failed"].result["msg"].endswith(f"disk_full. {REASON}")
-    assert REASON in play["explained"].result["msg"]
     assert play["explained"].result["operation"]["explanation"]["cause"] == OPINION.cause
     if version == "today":
-        assert play["explained"].result["msg"].endswith(f"disk_full. {REASON}")
+        for name in ("failed", "explained"):
+            assert REASON.removesuffix(".").lower() in play[name].result["msg"].partition("Failure: ")[2].lower()
         assert play["failed"].result["operation"]["explanation"] is None
+    else:
+        assert play["failed"].result["msg"].endswith(f"disk_full. {REASON}")
+        assert REASON in play["explained"].result["msg"]
 
     # Other callers keep the field as it was released, and the collection misses nothing else.
     as_others_see_it = admin.get(f"/api/patches/{failed}").json()

@@ -7,11 +7,13 @@ from ansible_collections.nanny.ops.plugins.modules import order, rollout
 
 from nanny_ops.protocol.logic import careful
 
+ENDED: dict[str, object] = {"id": "p", "mode": "apply", "outcome": "ok", "target": "lxc:102", "reason": ""}
+
 
 @pytest.mark.parametrize("cause", ["", "Bind mounts prevent it: mp0."])
 def test_an_order_warns_and_succeeds(cause: str) -> None:
     module = Mock(params={"output": False})
-    ended = {"id": "p", "mode": "apply", "outcome": "ok", "package_list": [], "unprotected": cause}
+    ended = ENDED | {"package_list": [], "unprotected": cause}
     order._to_result(module, Mock(), ended, known=False)
     said = [call.args[0] for call in module.warn.call_args_list]
     assert said == [f"The target was patched without a snapshot or backup: {cause}"] * bool(cause)
@@ -43,11 +45,11 @@ def test_order_and_rollout_warn_if_no_protection_is_asked_for(given: dict[str, s
 
 def test_order_and_rollout_warn_of_a_guest_that_is_left_broken() -> None:
     module, plane = Mock(params={"output": False, "wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
-    ended = {"id": "p", "mode": "apply", "outcome": "ok", "target": "lxc:102", "condition": {"state": "needs_repair"}}
+    ended = ENDED | {"condition": {"state": "needs_repair"}}
     order._to_result(module, plane, ended, known=False)
     plane.ask.return_value = {"state": "completed", "outcome": "ok", "request": {}, "to_repair": ["db1"]}
     rollout._wait(module, plane, {"rollout": {"id": "r"}})
     of_order, of_rollout = (call.args[0] for call in module.warn.call_args_list)
-    assert "lxc:102 is left broken" in of_order
+    assert "lxc:102 needs repair" in of_order
     assert "need repair: db1" in of_rollout
     module.fail_json.assert_not_called()

@@ -1,11 +1,12 @@
 ---
-# One careful run: snapshot, canary, health check, rollback and report. It fails exactly if something needs attention.
-# It needs NANNY_URL, NANNY_TOKEN and, with a private CA, NANNY_CA_FILE.
+# Patches all guests, a canary first. Each guest gets a snapshot or backup, a reboot if required, and a health check.
+# A guest that fails the health check is rolled back. The play prints the run report, and fails if the report needs
+# attention. The playbook needs NANNY_URL, NANNY_TOKEN and, with a private CA, NANNY_CA_FILE.
 #
 #   ansible-playbook nanny.ops.night [--check] [-e night_guests=web1,db1] [-e night_tags=web]
 #
-# The control plane selects the guests. Any other attempt to narrow the run is refused, since it would patch them all.
-- name: Patch carefully
+# Only night_guests and night_tags select guests. --limit and inventories are refused, because they would be ignored.
+- name: Patch guests with snapshot, health check and rollback
   # No task could refuse a limit: Ansible skips a play whose host is left out, and succeeds.
   hosts: >-
     {{ 'localhost' if ansible_limit is undefined
@@ -38,7 +39,7 @@
         that:
           - night_guests is undefined or night_guests is truthy
           - night_tags is undefined or night_tags is truthy
-        fail_msg: night_guests or night_tags is empty. Give it a value, or leave it out.
+        fail_msg: night_guests or night_tags is empty. Give it a value, or omit it.
         quiet: true
 
     - name: Check that no inventory is meant as the selection
@@ -69,10 +70,10 @@
           {{ ([guest.name ~ ': package updates: ' ~ updates, 'protection: ' ~ guest.protection] + notes) | join('; ') }}
           {% endfor %}
           {% for guest in preview.plan.skipped %}
-          {{ guest.name }} is left out: {{ guest.reason }}
+          {{ guest.name }} is skipped: {{ guest.reason }}
           {% endfor %}
 
-    - name: Patch, and check again 15 minutes later
+    - name: Patch, and repeat the health check 15 minutes later
       nanny.ops.rollout:
         careful: true
         wait_timeout: 28800 # the run has four hours, and then still finishes its rollbacks and its recheck
@@ -80,5 +81,5 @@
 
     - name: Show the report
       ansible.builtin.debug:
-        msg: "{{ [careful_run.report.title, careful_run.report.lead] | select }}"
+        msg: "{{ careful_run.msg.splitlines() }}"
       when: not ansible_check_mode

@@ -1,16 +1,16 @@
 ---
 # The part of patch.yml for careful=true. A rollout has one set of options, so guests whose variables differ, as by
 # a hold in host_vars, get rollouts of their own, one after the other. The recap counts a rollout for the first guest.
-- name: Say why a host is not patched
+- name: Report that the host is not patched
   ansible.builtin.debug:
-    msg: A careful patch takes only the guests of the inventory nanny.ops.fleet; other hosts have no snapshot.
+    msg: This host is skipped. With careful=true, only the guests of the inventory nanny.ops.fleet are patched.
   when: not patch_is_guest
 
-- name: Leave that host out
+- name: Skip the host
   ansible.builtin.meta: end_host
   when: not patch_is_guest
 
-- name: Note the options of each guest
+- name: Collect the options of each guest
   ansible.builtin.set_fact:
     patch_terms:
       mode: "{{ patch_mode | default('apply') }}"
@@ -28,7 +28,7 @@
       rollback: "{{ patch_rollback | default(omit) }}"
       run_updaters: "{{ patch_run_updaters | default(omit) }}"
 
-- name: Patch the guests in a careful rollout  # noqa: run-once[task]
+- name: Patch the guests in a rollout with snapshot and rollback  # noqa: run-once[task]
   nanny.ops.rollout:
     url: "{{ patch_plane.url | default(omit) }}"
     ca_file: "{{ patch_plane.ca_file | default(omit, true) }}"
@@ -52,4 +52,10 @@
   failed_when:
     - patch_rollout is failed
     - patch_rollout.details.left_out.why | default("") not in ["excluded", "stopped", "template"]
+  when: not ansible_check_mode
+
+- name: Show the report  # noqa: run-once[task]
+  ansible.builtin.debug:
+    msg: "{{ patch_rollout.results | map(attribute='msg') | map('split', '\n') | flatten }}"
+  run_once: true
   when: not ansible_check_mode

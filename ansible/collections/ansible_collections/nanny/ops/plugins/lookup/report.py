@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Look up the results of orders."""
+"""Look up the results of patches."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ name: report
 short_description: Results of patches
 version_added: 0.1.0
 description:
-  - Returns patch orders with their packages and reports, by ID or the newest one for a target.
+  - Returns patches with their packages and reports, either by task ID or the newest patch of a target.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
   - nanny.ops.control_plane.plugin
 options:
   _terms:
-    description: IDs of orders. Without any, the newest order that matches the options.
+    description: Task IDs of patches. Without an ID, the newest patch that matches the options is returned.
     type: list
     elements: str
   agent_id:
@@ -26,11 +26,11 @@ options:
     description: The guest.
     type: int
   mode:
-    description: The mode of the order.
+    description: The mode of the patch.
     type: str
     choices: [apply, dry-run]
   status:
-    description: The status of the order.
+    description: The status of the patch.
     type: str
     choices: [pending, delivered, running, completed, failed, cancelled, expired]
 """
@@ -44,7 +44,8 @@ EXAMPLES = r"""
 
 RETURN = r"""
 _raw:
-  description: The orders, each with V(outcome), V(package_list) and V(report); empty if none matches.
+  description: The patches, each with C(outcome), C(package_list), C(report) and, from control plane version 0.9.0,
+    C(record). Empty if no patch matches.
   type: list
   elements: dict
 """

@@ -115,7 +115,7 @@ HOST = (
     "facts",
 )
 _TOKEN = ("id", "name", "kind", "condition", "scopes", "ranges", "tags", "max_uses", "agent_id", "team_id")
-_PATCH = ("id", "status", "outcome", "reason", "mode", "package_list", "verdict", "target", "condition")
+_PATCH = ("id", "status", "outcome", "reason", "mode", "package_list", "verdict", "target", "condition", "record")
 _REBOOT = ("id", "status", "outcome", "explanation")
 _INVESTIGATION = ("id", "status", "outcome", "reason", "actions")
 _USER = ("id", "email", "name", "is_admin", "roles", "disabled")
@@ -156,7 +156,9 @@ CALLS = {
         reads=("updates", "chosen", "symptoms", "warnings", "notes", "refusal"),
     ),
     "place downgrade": _post("/api/downgrades", *PLACE, *DOWNGRADE, reads=("id",)),
-    "downgrade": _get("/api/downgrades/{order_id}", reads=("status", "outcome", "reason", "changed", "downgraded")),
+    "downgrade": _get(
+        "/api/downgrades/{order_id}", reads=("name", "status", "outcome", "reason", "changed", "downgraded", "record")
+    ),
     "place order": _post("/api/orders", "kind", *PLACE, reads=("id",)),
     "order": _get("/api/orders/{order_id}", reads=("id", "status", "outcome", "reason", "result")),
     "place reboot": _post("/api/reboots", *PLACE, *REBOOT, reads=_REBOOT),
@@ -242,7 +244,7 @@ CALLS = {
     ),
     "report": _get("/api/reports/{report_id}", reads=("title", "lead", "summary", "targets", "needs_attention")),
     "rollout plan": _get("/api/rollouts/{rollout_id}/plan"),
-    "rollout targets": _list("/api/rollouts/{rollout_id}/targets"),
+    "rollout targets": _list("/api/rollouts/{rollout_id}/targets", "records"),
     "plan rollout": _post("/api/rollouts/plan", *ROLLOUT, reads=("hash",)),
     "start rollout": _post("/api/rollouts", *ROLLOUT),
     "approve rollout": _post("/api/rollouts/{rollout_id}/approve", "plan_hash"),

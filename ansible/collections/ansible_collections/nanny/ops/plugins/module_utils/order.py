@@ -7,6 +7,7 @@ from __future__ import annotations
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
 from ansible_collections.nanny.ops.plugins.module_utils.definition import given
 from ansible_collections.nanny.ops.plugins.module_utils.guest import find_guest
+from ansible_collections.nanny.ops.plugins.module_utils.record import record_result
 
 OPEN = ("pending", "delivered", "running", "in_progress")
 GOOD = ("ok", "nothing_to_do")
@@ -65,6 +66,13 @@ def wait(poll, is_over, timeout, clock, sleep, interval=2.0, max_interval=15.0):
 def has_ended(operation):
     """Return whether an order has ended."""
     return operation["status"] not in OPEN
+
+
+def result_of(options, task, reason):
+    """Return ``record`` and ``msg`` for a finished patch or reboot; ``reason`` is shown if it has no record."""
+    fallback = "The task %s ended as %s. %s" % (task["id"], task["outcome"], reason)
+    name = options.get("hostname" if task["target"] == "host" else "guest") or task["target"]
+    return record_result(name, task, fallback.strip())
 
 
 def lines(packages, version):

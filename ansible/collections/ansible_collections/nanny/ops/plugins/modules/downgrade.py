@@ -1,21 +1,24 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Take a recent update of a guest or host back."""
+"""Downgrade a recent update of a guest or host."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: downgrade
-short_description: Take a recent update back, and keep the data
+short_description: Downgrade a recent update, and keep the data
 version_added: 0.7.0
 description:
-  - Installs the versions that a careful patch of the last 14 days has replaced, and waits for the result.
-    The guest gets a new snapshot, and is rolled back if it gets worse.
-  - The downgraded version is held back until there is a newer one. A warning names each removed security fix.
-  - An update that is downgraded already is not changed. The task fails if a check still sees the symptom.
-  - Without O(packages) and O(search) it only lists the recent updates.
+  - Reinstalls the package versions that a patch replaced in the last 14 days, and waits for the result. The patch must
+    have run with the health check V(services), which C(careful=true) enables.
+  - Unlike a rollback, a downgrade keeps the data. A snapshot of the guest is taken first, and the guest is rolled back
+    to this snapshot if the downgrade makes its health worse.
+  - The removed version is held until a newer version is available. The module warns about each security update that it
+    removes.
+  - An update that is already downgraded is not changed. The module fails if the failure persists after the downgrade.
+  - Without O(packages) and O(search), the module only lists the recent updates.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -23,13 +26,14 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.CHANGES
   - nanny.ops.patch.PROBES
 notes:
-  - Here O(probes) are checks that show the fault, of the kinds V(unit), V(tcp), V(http), V(load) and V(check).
+  - In this module, O(probes) are the tests that detect the failure. The kinds V(unit), V(tcp), V(http), V(load) and
+    V(check) are allowed.
 options:
   guest:
     description: The name or VMID of the guest. One of O(guest), O(vmid), O(agent_id) and O(hostname) is required.
     type: str
   cluster:
-    description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
+    description: The name or ID of the cluster of O(guest). Required if several clusters have such a guest.
     type: str
   agent_id:
     description: ID of the node's agent.
@@ -38,49 +42,49 @@ options:
     description: Host name of the node's agent.
     type: str
   vmid:
-    description: ID of the guest. Without it, O(agent_id) and O(hostname) name the host.
+    description: VMID of the guest. Without a guest, the node that O(agent_id) or O(hostname) identifies is the target.
     type: int
   packages:
     description:
-      - Names of binary or source packages. All packages of a source go back together.
-      - An image of a Compose project is named as in V(image:nginx), and needs O(allow_vendor).
-      - In a playbook that runs again, write C(NAME=VERSION) with the harmful version.
-        A name alone would also take the corrected version back.
-      - Unlike with apt, the version is the one to remove. With the version to go back to, the task fails and says so.
+      - Names of binary or source packages. All packages of one source package are downgraded together.
+      - For an image of a Compose project, write V(image:nginx) and set O(allow_vendor).
+      - In a playbook that runs repeatedly, write C(NAME=VERSION) with the faulty version. A name without a version
+        would later downgrade the corrected version too.
+      - Unlike with apt, C(VERSION) is the version to remove. If you give the previous version, the module fails.
     type: list
     elements: str
   search:
     description:
       - Whether to find the faulty update by bisection. At the end, only the faulty update is downgraded.
-      - The test is O(probes), or else the failure that nanny-ops has reported.
-      - Nothing is changed if no check sees a symptom.
+      - Each step is tested with O(probes). Without O(probes), the test is the failure that nanny-ops reported.
+      - Nothing is changed if no test detects a failure.
     type: bool
     default: false
   allow_vendor:
     description:
-      - Whether a vendor's release may go back too, although it may have migrated data.
-      - With O(search), whether vendors' releases and Compose images take part in the search.
+      - Whether to also downgrade a release from a software vendor, although that release may have migrated data.
+      - With O(search), whether the bisection includes vendor releases and Compose images.
     type: bool
     default: false
   ignore_exclusion:
-    description: Whether to change a guest that an admin has excluded.
+    description: Whether to downgrade a guest although an admin excluded it.
     type: bool
     default: false
   wait_timeout:
-    description: Seconds to wait. After that the task fails, and the order continues.
+    description: Seconds to wait. After this time, the module fails, and the downgrade continues on the node.
     type: int
     default: 14400
 """
 
 EXAMPLES = r"""
 ---
-- name: Take the harmful update back
+- name: Downgrade the faulty update
   nanny.ops.downgrade:
     guest: shop
     packages: [nginx=1.22.1-9+deb12u3]
   delegate_to: localhost
 
-- name: Find the update that has broken a page
+- name: Find the update that broke a page
   nanny.ops.downgrade:
     agent_id: "{{ nanny.agent_id }}"
     vmid: "{{ nanny.vmid }}"
@@ -91,7 +95,7 @@ EXAMPLES = r"""
         path: /cart
   delegate_to: localhost
 
-- name: Search with the guest's script /etc/nanny-ops/checks.d/shop, and include vendors' releases
+- name: Search with the guest's script /etc/nanny-ops/checks.d/shop, and include vendor releases
   nanny.ops.downgrade:
     guest: shop
     search: true
@@ -105,17 +109,30 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 updates:
-  description: The recent updates before the task, the likeliest cause of a fault first.
+  description: The recent updates before the downgrade, with the most likely cause of a failure first.
   returned: always
   type: list
   elements: dict
   sample: [{source: nginx, services: [nginx.service], security: true, cves: [], refusal: ""}]
 downgrade:
-  description: The order with its result. Its C(symptom) is V(ended), V(stays) or V(unknown).
-    After a search, C(faulty) lists the faulty source packages, and C(steps) the tests.
-  returned: if one was placed
+  description:
+    - The downgrade with its result. C(symptom) is V(ended) if the failure is fixed, V(stays) if it persists, or
+      V(unknown).
+    - After a search, C(faulty) lists the faulty source packages, and C(steps) lists the tests.
+  returned: if a downgrade was started
   type: dict
   sample: {id: downgrade-8d2b, outcome: ok, symptom: ended, cleared: []}
+record:
+  description:
+    - The result as labelled fields, in the same order as in e-mails, the command line and the console.
+    - RV(ignore:msg) has the same fields as lines of text.
+    - Null if the downgrade is still running, and from a control plane before 0.9.0.
+  returned: if a downgrade was started
+  type: dict
+  version_added: 0.9.0
+  sample:
+    headline: nginx downgraded
+    fields: [{name: status, label: Status, values: [healthy]}]
 """
 
 import time
@@ -133,6 +150,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.order import (
     target_of,
     wait,
 )
+from ansible_collections.nanny.ops.plugins.module_utils.record import record_result
 from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS
 
 SPEC = {
@@ -169,7 +187,7 @@ def work(module, plane):
         chosen = [update for update in plan["updates"] if update["source"] in plan["chosen"]]
         return {**result, "changed": bool(chosen), "diff": {} if options["search"] else _diff(chosen)}
     if not (plan["chosen"] or plan["symptoms"] or options["probes"]):
-        return {**result, "msg": " ".join(plan["notes"])}
+        return {**result, "msg": "\n".join(plan["notes"])}
     return _downgrade(module, plane, body, result)
 
 
@@ -181,13 +199,14 @@ def _downgrade(module, plane, body, result):
         sources = [update["source"] for update in order["downgraded"]]
         for update in result["updates"]:
             if update["source"] in sources and update["security"]:
-                module.warn("The downgrade of %s removes a security fix." % update["source"])
+                module.warn("The downgrade of %s removes a security update." % update["source"])
+    result.update(record_result(order["name"], order, order["reason"]))
     if not has_ended(order):
-        message = "After %d s the order %s still runs, and it continues. %s" % (timeout, order["id"], order["reason"])
-        module.fail_json(msg=message.strip(), **result)
+        message = "After %d s, the downgrade %s is still running. %s" % (timeout, order["id"], order["reason"])
+        module.fail_json(**dict(result, msg=message.strip()))
     if order["outcome"] not in GOOD:
-        module.fail_json(msg=order["reason"], **result)
-    return {**result, "msg": order["reason"], "diff": _diff(order["downgraded"])}
+        module.fail_json(**result)
+    return {**result, "diff": _diff(order["downgraded"])}
 
 
 def _diff(updates):

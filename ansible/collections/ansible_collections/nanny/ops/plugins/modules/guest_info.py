@@ -1,18 +1,18 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""List guests with their conditions."""
+"""List guests with their health status."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: guest_info
-short_description: List guests, and whether their patches have left them working
+short_description: List guests with their health status after patches
 version_added: 0.7.0
 description:
-  - Returns the guests as the inventory P(nanny.ops.fleet#inventory) has them in the variable C(nanny).
-  - Use it after a patch in the same play, or with an inventory of your own.
+  - Returns the same data about each guest as the variable C(nanny) of the inventory P(nanny.ops.fleet#inventory).
+  - Use this module to get current data after a patch in the same play, or if you use another inventory.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -35,7 +35,7 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 guests:
-  description: The guests by their VMIDs.
+  description: The guests, sorted by VMID.
   returned: success
   type: list
   elements: dict
@@ -51,20 +51,27 @@ guests:
       returned: always
       sample: 101
     upkeep:
-      description: V(up_to_date), V(pending) or V(unknown). A broken guest can be up to date.
+      description: The update status, which is V(up_to_date), V(pending) or V(unknown). A broken guest can be up to
+        date.
       type: str
       returned: always
       sample: pending
     condition:
-      description: Its C(state) is V(works), V(needs_repair), V(regressed), V(given_up) or V(unknown),
-        and C(since) a time in UTC.
+      description:
+        - The health status in C(state), and the time in UTC at which that status began in C(since).
+        - V(works) means that no failure is known, and V(needs_repair) that a patch broke the guest. V(regressed) means
+          that monitoring detected a regression after a patch.
+        - V(given_up) means that patches are suspended after repeated failures. V(unknown) means that no health check
+          confirmed the guest's health.
       type: dict
       returned: from control planes of version 0.7.0 on
       sample: {state: needs_repair, since: "2027-01-31T02:00:00.000Z"}
     story:
       description:
-        - Its failure, with C(symptom), C(log_line), C(cause), C(held), C(lost_data) and C(next_step).
-        - Null unless it needs attention, or a failure still keeps an update from it.
+        - The failure details, with C(symptom), C(log_line), C(cause), C(held), C(lost_data) and C(next_step).
+        - From control plane version 0.9.0, C(record) has the details as labelled fields, as in
+          RV(nanny.ops.order#module:record).
+        - Null unless the guest needs attention, or an update is still held after a failure.
       type: dict
       returned: from control planes of version 0.7.0 on
       sample: {symptom: shop.service has failed.}
@@ -82,7 +89,7 @@ def work(module, plane):
     if wanted is not None:
         guests = [row for row in guests if wanted in (row["name"], str(row["vmid"]))]
         if not guests:
-            module.fail_json(msg="There is no guest '%s'; leave out the option guest to list all." % wanted)
+            module.fail_json(msg="There is no guest '%s'; omit the option 'guest' to list all guests." % wanted)
     return {"changed": False, "guests": guests}
 
 

@@ -11,12 +11,14 @@ module: order
 short_description: Patch or reboot a host or a guest
 version_added: 0.1.0
 description:
-  - To patch guests with a canary, the search for a faulty update and a report, use
-    M(nanny.ops.rollout) with C(careful).
-  - Orders a patch or a reboot from the agent of a node, and waits until it has ended.
-  - The task reports a change if packages were changed, or if the agent has confirmed the reboot.
-  - In check mode a patch is a dry run that reports the packages that would change; a reboot is not ordered.
-  - Any outcome other than V(ok) or V(nothing_to_do) fails the task with the reason.
+  - Starts a patch or a reboot on one host or guest through the agent of its node, and waits for the result. This is
+    called a nanny-ops task, or C(order) in the names of options and return values.
+  - By default, a patch takes no snapshot and runs no health check. For a guest, set O(protect) and the probe
+    V(services) to get both, with automatic rollback.
+  - To also get a canary, the search for a faulty update and a report, use M(nanny.ops.rollout) with C(careful=true).
+  - The module reports a change if packages were changed, or if the agent confirmed the reboot.
+  - In check mode, a patch is a dry run that reports the packages that would change, and a reboot is not started.
+  - The module fails unless the result is V(ok) or V(nothing_to_do).
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -27,38 +29,38 @@ extends_documentation_fragment:
   - nanny.ops.patch.PROBES
 options:
   kind:
-    description: The kind of order.
+    description: Whether to patch or to reboot.
     type: str
     choices: [patch, reboot]
     default: patch
   state:
     description:
-      - V(present) places the order.
-      - V(cancelled) cancels the order O(order_id) if it has not ended.
+      - V(present) starts the patch or reboot.
+      - V(cancelled) cancels the nanny-ops task O(order_id) unless it already ended.
     type: str
     choices: [present, cancelled]
     default: present
   order_id:
-    description: ID of the order, for O(state=cancelled).
+    description: ID of the nanny-ops task, for O(state=cancelled).
     type: str
     aliases: [operation_id]
   agent_id:
-    description: ID of the node's agent. A host needs this or O(hostname).
+    description: ID of the node's agent. If the target is the node itself, this option or O(hostname) is required.
     type: str
   hostname:
     description: Host name of the node's agent.
     type: str
   vmid:
-    description: ID of the guest. Defaults to the host itself.
+    description: VMID of the guest. Without a guest, the node itself is the target.
     type: int
   wait:
-    description: Whether to wait until the order has ended. Check mode always waits.
+    description: Whether to wait for the result. Check mode always waits.
     type: bool
     default: true
   wait_timeout:
     description:
-      - Seconds to wait. After that the task fails, and the order continues.
-      - It should be longer than O(timeout_seconds), since an order may wait for others.
+      - Seconds to wait. After this time, the module fails, and the patch or reboot continues on the node.
+      - Set a longer time than O(timeout_seconds), because a nanny-ops task may be queued behind other tasks.
     type: int
     default: 7200
   output:
@@ -67,8 +69,8 @@ options:
     default: false
   idempotency_key:
     description:
-      - A key for this order. Repeating the same request with the same key returns the first order.
-      - By default each task generates one, so that a request whose response was lost does not run twice.
+      - A unique key for this request. Repeating the request with the same key returns the existing nanny-ops task.
+      - By default, the module generates a key, so that a request whose response was lost does not run twice.
     type: str
   mode:
     description: Whether to apply updates, or only report what would change.
@@ -77,7 +79,8 @@ options:
     default: apply
   as_shown:
     description:
-      - ID of a dry run of the same target. The changes that it listed are applied, with its script and options.
+      - ID of a dry run of the same target. The patch applies the changes that the dry run listed, with the same script
+        and options.
       - Deviations are listed in RV(order.differences). Ignored in check mode.
     type: str
   reason:
@@ -85,10 +88,11 @@ options:
     type: str
   force:
     description:
-      - Whether a reboot may kill a container that has not shut down in time.
-      - The time limit is O(timeout_seconds) minus 60; without this option the container keeps running. Virtual machines
-        are never killed.
-      - It also skips the check of the next boot, and reboots a node that its cluster cannot spare.
+      - Force a reboot.
+      - A container that does not shut down within O(timeout_seconds) minus 60 seconds is killed. Without this option,
+        the container keeps running. Virtual machines are never killed.
+      - The check whether the target can boot again is skipped, and a node is rebooted even if its cluster depends on
+        it.
     type: bool
     version_added: 0.2.0
   timeout_seconds:
@@ -97,8 +101,8 @@ options:
       - Defaults to the control plane's setting.
     type: int
   expires_at:
-    description: Time at which the order expires if it has not started, in UTC and ISO 8601. Defaults to one day from
-      now.
+    description: Time at which the nanny-ops task expires unless it has started, in UTC and ISO 8601. Defaults to one
+      day from now.
     type: str
 """
 
@@ -118,6 +122,10 @@ EXAMPLES = r"""
   delegate_to: localhost
   register: patched
 
+- name: Show the result
+  ansible.builtin.debug:
+    msg: "{{ patched.msg.splitlines() }}"
+
 - name: Reboot the guests that need it, one at a time
   nanny.ops.order:
     kind: reboot
@@ -129,7 +137,7 @@ EXAMPLES = r"""
   throttle: 1
   when: nanny.kind != "host" and nanny.restart_required
 
-- name: Cancel an order
+- name: Cancel a patch
   nanny.ops.order:
     state: cancelled
     order_id: "{{ patched.order.id }}"
@@ -138,12 +146,12 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 order:
-  description: The order as returned by the control plane, with its packages and report.
-  returned: unless check mode skips the order
+  description: The nanny-ops task, with its packages and report.
+  returned: except for a reboot in check mode
   type: dict
   contains: &fields
     id:
-      description: Its ID.
+      description: The ID of the task.
       type: str
       returned: always
       sample: patch-8d2b
@@ -153,7 +161,7 @@ order:
       returned: always
       sample: completed
     outcome:
-      description: The outcome; null while the order is open.
+      description: The result, such as V(ok), V(nothing_to_do) or V(rolled_back). Null until the task ends.
       type: str
       returned: always
       sample: ok
@@ -166,25 +174,36 @@ order:
       description: Differences from the dry run O(as_shown).
       type: list
       elements: dict
-      returned: for a patch that has ended and was bound to a dry run
+      returned: for a finished patch with O(as_shown)
       sample: []
     package_list:
       description: Packages that were changed, or that a dry run would change.
       type: list
       elements: dict
-      returned: for a patch that has ended
+      returned: for a finished patch
       sample: [{name: openssl, old_version: 3.0.14-1, version: 3.0.15-1, action: upgrade, security: true}]
     report:
       description: Further details, such as skipped packages, steps, probes and whether a restart is needed.
       type: dict
-      returned: for a patch that has ended
+      returned: for a finished patch
       sample: {reboot_required: false}
 operation:
   description: The former name of RV(order).
-  returned: unless check mode skips the order
+  returned: except for a reboot in check mode
   type: dict
   contains: *fields
-
+record:
+  description:
+    - The result as labelled fields, in the same order as in e-mails, the command line and the console.
+    - RV(ignore:msg) has the same fields as lines of text.
+    - In a template, write C(field['values']), because C(field.values) is a method of the dictionary.
+    - Null for a reboot, and from a control plane before 0.9.0.
+  returned: after waiting for the result
+  type: dict
+  version_added: 0.9.0
+  sample:
+    headline: 4 updates installed
+    fields: [{name: status, label: Status, values: [healthy]}]
 stdout:
   description: The script's standard output.
   returned: when O(output=true)
@@ -209,6 +228,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.order import (
     body_of,
     diff_of,
     has_ended,
+    result_of,
     target_of,
     wait,
 )
@@ -233,7 +253,7 @@ SPEC.update(TERMS)
 
 
 def work(module, plane):
-    """Place an order and wait for it, or cancel it."""
+    """Start a patch or reboot and wait for it, or cancel it."""
     if module.params["state"] == "cancelled":
         return _cancel(module, plane)
     target = target_of(plane, module.params)
@@ -279,7 +299,7 @@ def _wait(module, plane, order_id):
     timeout = module.params["wait_timeout"]
     order = wait(lambda: _get(module, plane, order_id), has_ended, timeout, plane.clock, time.sleep)
     if not has_ended(order):
-        msg = "After %d s the order %s is still %s. It continues; nanny.ops.order_info shows its status."
+        msg = "After %d s, the task %s is still %s. The task continues; nanny.ops.order_info shows its status."
         module.fail_json(msg=msg % (timeout, order_id, order["status"]), changed=True, **_returned(order))
     return order
 
@@ -287,7 +307,8 @@ def _wait(module, plane, order_id):
 def _to_result(module, plane, order, known):
     done = bool(order.get("package_list"))
     changed = done and (order["mode"] == "apply" or module.check_mode) if "mode" in order else True
-    result = {"changed": changed and not known, **_returned(order)}
+    reason = order["reason" if "mode" in order else "explanation"]  # a reboot's ``reason`` is why it was requested
+    result = {"changed": changed and not known, **_returned(order), **result_of(module.params, order, reason)}
     if "mode" in order:
         result["diff"] = diff_of(order)
         result.update(_output(module, plane, order["id"]))
@@ -297,18 +318,14 @@ def _to_result(module, plane, order, known):
         module.warn("The target was patched without a snapshot or backup: %s" % order["unprotected"])
     for change in (order.get("report") or {}).get("service_changes") or ():
         if change.get("lost"):
-            module.warn("Lost since the patch: %s." % change.get("text"))
+            module.warn("Failure after the patch: %s." % change.get("text"))
     if (order.get("condition") or {}).get("state") == "needs_repair":
-        module.warn("The target %s is left broken, and needs repair; see 'nanny-ops status'." % order["target"])
+        module.warn("The target %s needs repair; run 'nanny-ops status'." % order["target"])
     verdict = order.get("verdict") or {}
     if order["outcome"] in GOOD and verdict.get("level") == "unknown":
         module.warn("The health of the target is unknown. %s" % order["verdict"]["reasons"][0]["detail"])
     if order["outcome"] not in GOOD:
-        reason = order["reason"]
-        if module.params["kind"] == "reboot":  # its ``reason`` is why somebody has ordered it
-            reason = order["explanation"]
-        result["changed"] = done and not known
-        module.fail_json(msg="The order %s ended as %s. %s" % (order["id"], order["outcome"], reason), **result)
+        module.fail_json(**dict(result, changed=done and not known))
     return result
 
 

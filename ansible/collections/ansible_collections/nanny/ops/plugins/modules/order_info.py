@@ -11,7 +11,8 @@ module: order_info
 short_description: List patches and reboots
 version_added: 0.1.0
 description:
-  - Shows one order with its packages and its report, or lists orders, newest first.
+  - Lists patch or reboot tasks of nanny-ops, newest first. With O(order_id), returns one task with its packages and
+    report.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -19,33 +20,33 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.INFO
 options:
   kind:
-    description: The kind of orders.
+    description: Whether to list patches or reboots.
     type: str
     choices: [patch, reboot]
     default: patch
   order_id:
-    description: Only this order, with all details.
+    description: Only the task with this ID, with all details.
     type: str
     aliases: [operation_id]
   agent_id:
-    description: Only orders for this agent.
+    description: Only tasks for this agent.
     type: str
   vmid:
     description: Only patches of this guest.
     type: int
   status:
-    description: Only orders with this status.
+    description: Only tasks with this status.
     type: str
     choices: [pending, delivered, running, completed, failed, cancelled, expired]
   outcome:
-    description: Only orders with this outcome.
+    description: Only tasks with this result, such as V(ok) or V(rolled_back).
     type: str
   mode:
     description: Only patches of this mode.
     type: str
     choices: [apply, dry-run]
   limit:
-    description: Maximum number of orders.
+    description: Maximum number of tasks.
     type: int
     default: 100
 """
@@ -62,13 +63,13 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 orders:
-  description: The orders. A list omits their packages and reports.
+  description: The tasks. Packages, report and record are returned only with O(order_id).
   returned: success
   type: list
   elements: dict
   contains: &fields
     id:
-      description: Its ID.
+      description: The ID of the task.
       type: str
       returned: always
       sample: patch-8d2b
@@ -78,7 +79,7 @@ orders:
       returned: always
       sample: completed
     outcome:
-      description: The outcome; null while the order is open.
+      description: The result, such as V(ok), V(nothing_to_do) or V(rolled_back). Null until the task ends.
       type: str
       returned: always
       sample: ok
@@ -91,13 +92,18 @@ orders:
       description: Packages that were changed, or that a dry run would change.
       type: list
       elements: dict
-      returned: when O(order_id) names a patch that has ended
+      returned: when O(order_id) is a finished patch
       sample: [{name: openssl, old_version: 3.0.14-1, version: 3.0.15-1, action: upgrade, security: true}]
     report:
       description: Further details, such as skipped packages, steps, probes and whether a restart is needed.
       type: dict
-      returned: when O(order_id) names a patch that has ended
+      returned: when O(order_id) is a finished patch
       sample: {reboot_required: false}
+    record:
+      description: The result as labelled fields, as in RV(nanny.ops.order#module:record).
+      type: dict
+      returned: when O(order_id) is a finished patch, from control plane version 0.9.0
+      version_added: 0.9.0
 operations:
   description: The former name of RV(orders).
   returned: success

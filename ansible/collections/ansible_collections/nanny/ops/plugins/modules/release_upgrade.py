@@ -11,11 +11,11 @@ module: release_upgrade
 short_description: Upgrade a guest from Debian 12 to 13
 version_added: 0.2.0
 description:
-  - Orders the upgrade from the agent of the guest's node, and waits until it has ended. The agent checks the guest,
-    makes a snapshot, upgrades and reboots it, and rolls it back if it is not as healthy as before.
-  - The policy of the node must allow it, as after C(nanny-agent allow release-upgrades).
-  - A guest that has Debian 13 already is not changed.
-  - Check mode runs only the readiness check, which changes nothing, and fails if that would refuse the upgrade.
+  - Starts the upgrade through the agent of the guest's node, and waits for the result. The agent checks the guest,
+    takes a snapshot, and upgrades and reboots the guest. If the health check then fails, the guest is rolled back.
+  - The node's policy must allow release upgrades. Run C(nanny-agent allow release-upgrades) on the node.
+  - A guest that already runs Debian 13 is not changed.
+  - Check mode runs only the readiness check, which changes nothing. The module fails if the guest is not ready.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -34,33 +34,33 @@ options:
     description: ID of the guest. Either O(guest) or O(vmid) is required.
     type: int
   overrides:
-    description: Names of readiness checks that shall not refuse the upgrade, such as V(no-snapshot).
+    description: Names of failed readiness checks to ignore, such as V(no-snapshot).
     type: list
     elements: str
   rehearse:
-    description: Whether to try the upgrade on an isolated clone of the container first.
+    description: Whether to test the upgrade on an isolated clone of the container first.
     type: bool
   rollback:
-    description: Whether a guest that is not as healthy as before is rolled back. Defaults to V(auto).
+    description: Whether to roll the guest back if the health check fails. Defaults to V(auto).
     type: str
     choices: [auto, never]
   snapshot_max_age_hours:
     description: Hours for which the snapshot is kept. Defaults to 14 days.
     type: int
   backup_storage:
-    description: With the override V(no-snapshot), the storage for a backup in place of the snapshot.
+    description: With the override V(no-snapshot), the storage for a backup instead of the snapshot.
     type: str
   timeout_seconds:
     description: Time limit of the download, and again of the installation. Defaults to four hours.
     type: int
   wait_timeout:
-    description: Seconds to wait. After that the task fails, and the order continues.
+    description: Seconds to wait. After this time, the module fails, and the upgrade continues on the node.
     type: int
     default: 36000
   idempotency_key:
     description:
-      - A key for this order. Repeating the same request with the same key returns the first order.
-      - By default each task generates one, so that a request whose response was lost does not run twice.
+      - A unique key for this request. Repeating the request with the same key returns the existing nanny-ops task.
+      - By default, the module generates a key, so that a request whose response was lost does not run twice.
     type: str
 """
 
@@ -81,17 +81,28 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 order:
-  description: The patch order of the upgrade, or in check mode the order of the check.
+  description: The nanny-ops task of the upgrade. In check mode, the task of the readiness check.
   returned: always
   type: dict
   sample: {id: patch-8d2b, status: completed, outcome: ok}
+record:
+  description:
+    - The result as labelled fields, in the same order as in e-mails, the command line and the console.
+    - RV(ignore:msg) has the same fields as lines of text.
+    - Null from a control plane before 0.9.0.
+  returned: when the upgrade ended, except in check mode
+  type: dict
+  version_added: 0.9.0
+  sample:
+    headline: upgraded to Debian 13
+    fields: [{name: status, label: Status, values: [healthy]}]
 readiness:
   description: The result of the readiness check, with its C(state), C(checks) and C(removals).
   returned: if the check has run
   type: dict
   sample: {state: ready, checks: [], removals: []}
 to_do:
-  description: What is left to do in the upgraded guest; each item has C(name), C(text) and C(remedy).
+  description: The remaining manual steps in the upgraded guest. Each item has C(name), C(text) and C(remedy).
   returned: unless in check mode
   type: list
   elements: dict
@@ -109,6 +120,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.order import (
     body_of,
     diff_of,
     has_ended,
+    result_of,
     target_of,
     wait,
 )
@@ -131,7 +143,7 @@ def work(module, plane):
     """Upgrade the guest, or in check mode say whether that would begin."""
     target = target_of(plane, module.params)
     if "vmid" not in target:
-        module.fail_json(msg="A release upgrade is for a guest; give guest or vmid.")
+        module.fail_json(msg="A release upgrade is only possible for a guest; set 'guest' or 'vmid'.")
     if module.check_mode:
         return _check(module, plane, target)
     key = module.params["idempotency_key"] or str(uuid.uuid4())
@@ -144,12 +156,13 @@ def work(module, plane):
         "order": order,
         "readiness": report.get("readiness"),
         "to_do": report.get("to_do", []),
+        **result_of(module.params, order, order["reason"]),
     }
     for warning in order.get("warnings") or ():
         module.warn(warning)
     _require_good(module, order, result)
     for check in result["to_do"]:
-        module.warn("Left to do: %s %s" % (check["text"], check["remedy"]))
+        module.warn("Manual step after the upgrade: %s %s" % (check["text"], check["remedy"]))
     if order["verdict"]["level"] not in ("success", "warning"):
         module.warn("The health of the guest is %s. %s" % (order["verdict"]["level"], order["reason"]))
     return {**result, "diff": diff_of(order)}
@@ -168,9 +181,8 @@ def _check(module, plane, target):
     refusals = [check for check in readiness["checks"] if check["level"] != "attention"]
     refusals = ["%s: %s" % (check["name"], check["text"]) for check in refusals if check["name"] not in overrides]
     if refusals or not readiness["upgradable"]:
-        module.fail_json(
-            msg="The upgrade would be refused. %s" % (" ".join(refusals) or "It is no Debian 12."), **result
-        )
+        reason = " ".join(refusals) or "The guest does not run Debian 12."
+        module.fail_json(msg="The upgrade would be refused. %s" % reason, **result)
     return {**result, "changed": True}
 
 
@@ -178,16 +190,14 @@ def _wait(module, plane, poll):
     timeout = module.params["wait_timeout"]
     order = wait(poll, has_ended, timeout, plane.clock, time.sleep)
     if not has_ended(order):
-        msg = "After %d s the order %s is still %s, and it continues." % (timeout, order["id"], order["status"])
+        msg = "After %d s, the task %s is still %s. The task continues." % (timeout, order["id"], order["status"])
         module.fail_json(msg=msg, changed=not module.check_mode, order=order)
     return order
 
 
 def _require_good(module, order, result):
     if order["outcome"] not in GOOD:
-        module.fail_json(
-            msg="The order %s ended as %s. %s" % (order["id"], order["outcome"], order["reason"]), **result
-        )
+        module.fail_json(**{**result, **result_of(module.params, order, order["reason"])})
 
 
 def main():

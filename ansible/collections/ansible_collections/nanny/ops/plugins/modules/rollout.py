@@ -11,8 +11,11 @@ module: rollout
 short_description: Plan, start and control rollouts
 version_added: 0.2.0
 description:
-  - A rollout patches many targets ring by ring, and stops when a ring fails.
-  - A name is started once. To patch in each run of a play, give O(careful) and no name.
+  - A rollout patches many hosts and guests in stages, called rings, and halts when a ring fails.
+  - By default, a rollout takes no snapshot, runs no health check and reboots nothing. O(careful=true) enables these
+    safeguards.
+  - A rollout with a given O(name) is started only once. To patch in every run of a play, set O(careful=true) and omit
+    O(name).
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -24,14 +27,19 @@ extends_documentation_fragment:
 options:
   careful:
     description:
-      - Give the options that are left out the defaults of a careful schedule, which are a snapshot, a canary, the
-        health check with its rollback, a required reboot, the search for a faulty update, and the recheck.
-      - Without O(window) and O(approvers), the task waits whatever O(wait) says.
-      - A task that waits fails exactly if the report of the rollout needs attention.
+      - Enable the following safeguards. An option that you set explicitly takes precedence.
+      - Each guest gets a snapshot, or a backup if no snapshot is possible. One canary is patched first, and the other
+        guests get the same versions.
+      - After the patch, services that use replaced files are restarted, the guest is rebooted if required, and the
+        health check V(services) runs. The health check is repeated 15 minutes after the last ring.
+      - A guest that fails the health check is rolled back. The faulty update is then found by bisection and held, and
+        the other updates are installed.
+      - Unless O(window) or O(approvers) is set, the module waits for the end of the rollout, regardless of O(wait). The
+        module then fails if the report needs attention.
     type: bool
     version_added: 0.7.0
   name:
-    description: The name of the rollout; of several with this name the newest counts.
+    description: The name of the rollout. If several rollouts have this name, the newest is used.
     type: str
   rollout_id:
     description: An existing rollout, instead of O(name).
@@ -39,35 +47,38 @@ options:
   state:
     description:
       - V(planned) only returns the plan.
-      - V(started) starts it unless it exists, and fails if it exists with other options.
+      - V(started) starts the rollout unless it already exists. The module fails if the rollout exists with other
+        options.
       - V(approved) approves the plan with O(plan_hash).
+      - V(paused) pauses the rollout, and V(aborted) ends it permanently. Running patches finish.
       - V(resumed) continues a paused or halted rollout and accepts its failures.
       - V(retried) repeats the failed targets of a halted rollout.
     type: str
     choices: [planned, started, approved, paused, resumed, retried, aborted]
     default: started
   window:
-    description: The name or ID of the window in which it runs.
+    description: The name or ID of the maintenance window in which the rollout runs.
     type: str
   until:
-    description: Instead of O(window), the time in ISO 8601 until which it runs.
+    description: Instead of O(window), the time in ISO 8601 until which the rollout may run.
     type: str
   plan_hash:
     description: Start or approve only the plan with this hash.
     type: str
   wait:
-    description: Wait until it ends, halts or is paused, and fail unless that is a success or the wanted O(state).
+    description: Wait until the rollout ends, halts or is paused. The module fails unless the rollout succeeded or
+      reached the requested O(state).
     type: bool
     default: false
   wait_timeout:
-    description: Seconds after which waiting fails; the rollout goes on.
+    description: Seconds to wait. After this time, the module fails, and the rollout continues.
     type: int
     default: 14400
 """
 
 EXAMPLES = r"""
 ---
-- name: Patch all guests, and fail if one needs attention
+- name: Patch all guests with snapshot and rollback, and fail if a guest needs attention
   nanny.ops.rollout:
     all: true
     careful: true
@@ -91,14 +102,19 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 rollout:
-  description: The rollout with its C(state), C(outcome), C(rings), C(counts) and C(to_repair), or none.
+  description: The rollout with its C(state), C(outcome), C(rings), C(counts) and C(to_repair). Null if there is no
+    rollout.
   type: dict
   returned: success
   sample: {"name": "web-2027-01", "state": "completed", "outcome": "ok"}
 report:
-  description: The C(title), C(lead), C(summary) and C(needs_attention) of its report.
+  description:
+    - The C(title), C(lead), C(summary) and C(needs_attention) of the report. RV(ignore:msg) has the report as lines of
+      text.
+    - C(summary) is a list of sections with C(items). From control plane version 0.9.0, an item about a guest or host
+      has a C(record), as in RV(nanny.ops.order#module:record).
   type: dict
-  returned: after waiting for a careful rollout
+  returned: after waiting for a rollout with O(careful=true)
   version_added: 0.7.0
   sample: {"title": "web-2027-01: 2 patched", "needs_attention": false}
 plan:
@@ -115,6 +131,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
 from ansible_collections.nanny.ops.plugins.module_utils.definition import covers, find, outcome
 from ansible_collections.nanny.ops.plugins.module_utils.order import wait
+from ansible_collections.nanny.ops.plugins.module_utils.record import report_lines
 from ansible_collections.nanny.ops.plugins.module_utils.rollout import ROLLOUT_SPEC, request_of
 from ansible_collections.nanny.ops.plugins.module_utils.terms import warn_if_unprotected
 
@@ -173,7 +190,7 @@ def _check_name(options):
     if options["name"] is not None or (options["careful"] and options["state"] in ("planned", "started")):
         return
     if options["state"] == "planned" or not options["rollout_id"]:
-        raise ControlPlaneError("Give 'name'; only a new rollout with 'careful: true' needs none.")
+        raise ControlPlaneError("Give 'name'; it is optional only for a new rollout with 'careful: true'.")
 
 
 def _start(module, plane, rollout, body):
@@ -182,7 +199,8 @@ def _start(module, plane, rollout, body):
         stored = _as_requested(rollout["request"], body)
         other = [name for name in compared if not covers(stored.get(name), body[name])]
         if other:
-            raise ControlPlaneError("%s has this name and another %s; use a new name." % (rollout["id"], other[0]))
+            message = "The rollout %s has the same name but a different %s; use a new name."
+            raise ControlPlaneError(message % (rollout["id"], other[0]))
         return outcome({}, {}, rollout=rollout)
     if "protect" in body["policy"] or not body.get("careful"):
         warn_if_unprotected(module, body["policy"])
@@ -230,11 +248,11 @@ def _wait(module, plane, result):
     if rollout.get("unprotected"):
         module.warn("Targets that were patched without a snapshot or backup: %d." % rollout["unprotected"])
     if rollout.get("lost"):
-        module.warn("Targets that lost a service with their patch: %d." % rollout["lost"])
+        module.warn("Targets with a failed service after the patch: %d." % rollout["lost"])
     if rollout.get("to_repair"):
-        module.warn("Targets that are left broken, and need repair: %s." % ", ".join(rollout["to_repair"]))
+        module.warn("Targets that need repair: %s." % ", ".join(rollout["to_repair"]))
     if rollout.get("verdict_counts", {}).get("unknown"):
-        module.warn("Targets whose state is unknown: %d." % rollout["verdict_counts"]["unknown"])
+        module.warn("Targets whose health is unknown: %d." % rollout["verdict_counts"]["unknown"])
     if rollout["state"] not in SETTLED:
         module.fail_json(msg="%s is still %s at the end of 'wait_timeout'." % (key, rollout["state"]), **result)
     if options["state"] in ("paused", "aborted"):
@@ -248,16 +266,14 @@ def _wait(module, plane, result):
 
 
 def _judge_by_report(module, report, result):
-    """Add the report to the result, and fail with its first section if that needs attention."""
+    """Add the report to the result, and fail if the report needs attention."""
     result["report"] = {name: report[name] for name in ("title", "lead", "summary", "needs_attention")}
     verdicts = [target["verdict"] for target in report["targets"] if target["verdict"]]
     if module.params["state"] == "started" and all(verdict["changed"] is False for verdict in verdicts):
         result.update(outcome({}, {}))
+    result["msg"] = "\n".join(report_lines(report))
     if report["needs_attention"]:
-        lines = [report["title"]]
-        for item in report["summary"][0]["items"]:
-            lines += [": ".join(filter(None, (item["name"], item["status"]))), *item["lines"], item["advice"]]
-        module.fail_json(msg="\n".join(filter(None, lines)), **result)
+        module.fail_json(**result)
 
 
 def main():

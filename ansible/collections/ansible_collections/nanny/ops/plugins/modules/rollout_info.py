@@ -11,7 +11,7 @@ module: rollout_info
 short_description: List rollouts
 version_added: 0.2.0
 description:
-  - Lists rollouts, newest first, on request with their plans and targets.
+  - Lists rollouts, newest first, optionally with their plans and targets.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -25,14 +25,16 @@ options:
     description: Only rollouts of this name.
     type: str
   schedule_id:
-    description: Only those that this schedule has started.
+    description: Only the rollouts that this schedule started.
     type: str
   rollout_state:
-    description: Only those in this state.
+    description: Only the rollouts in this state.
     type: str
     choices: [awaiting_approval, waiting, running, baking, paused, halted, aborting, completed, aborted, expired]
   details:
-    description: Add C(plan) and C(targets) to each rollout.
+    description:
+      - Add C(plan) and C(targets) to each rollout.
+      - From control plane version 0.9.0, a finished target has a C(record), as in RV(nanny.ops.order#module:record).
     type: bool
     default: false
   limit:
@@ -96,7 +98,8 @@ def work(module, plane):
         rollouts = plane.every("rollouts", most=options["limit"], **filters)
     for rollout in rollouts if options["details"] else ():
         place = {"rollout_id": rollout["id"]}
-        rollout.update(plan=plane.ask("rollout plan", **place), targets=plane.every("rollout targets", places=place))
+        targets = plane.every("rollout targets", places=place, records=True)
+        rollout.update(plan=plane.ask("rollout plan", **place), targets=targets)
     return {"changed": False, "rollouts": rollouts}
 
 
