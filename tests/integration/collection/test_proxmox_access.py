@@ -102,7 +102,11 @@ def of_release(lab: Lab, nine: str) -> str:
 def test_check_mode_reports_changes_without_making_them(cluster: Cluster) -> None:
     told = cluster.have(check=True, may=["snapshots"])
     assert told["changed"]
-    assert told["changes"][:3] == ["make the role NannyLook", "make the user own@pve", "make the token own@pve!pve1"]
+    assert told["changes"][:3] == [
+        "create the role NannyLook",
+        "create the user own@pve",
+        "create the token own@pve!pve1",
+    ]
     assert told["diff"]["before"]["roles"] == {}
     assert told["diff"]["after"]["roles"] == {"NannyLook": sorted([*LOOK, "VM.Snapshot"])}
     assert "own@pve" not in cluster.access.users
@@ -233,12 +237,12 @@ def test_access_drift_is_reported_and_corrected(cluster: Cluster) -> None:
     cluster.access.grants.append(Grant("/access", "own@pve!pve1", "PVEUserAdmin", "token"))
     told = cluster.have(check=True)
     assert told["changes"] == [
-        "give Pool.Audit to the role NannyLook",
-        "take Sys.Modify from the role NannyLook",
-        "take the user own@pve out of the group admins",
+        "add Pool.Audit to the role NannyLook",
+        "remove Sys.Modify from the role NannyLook",
+        "remove the user own@pve from the group admins",
         "separate the privileges of the token own@pve!pve1",
         "grant NannyLook on /nodes to own@pve",
-        "take PVEUserAdmin on /access from own@pve!pve1",
+        "revoke PVEUserAdmin on /access from own@pve!pve1",
     ]
     mended = cluster.have()
     assert (mended["changes"], mended["secret"]) == (told["changes"], "")

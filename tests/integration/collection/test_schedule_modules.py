@@ -88,7 +88,7 @@ def test_one_task_creates_a_schedule_with_safe_defaults(ansible: Ansible, host: 
     assert run.code == 0, run.said
     assert run.changes() == ["checked", "made", "longer", "removed"]
     assert "A reboot follows where the updates require it." in run["checked"].result["preview"]
-    assert "Its window is open" in run["open"].result["msg"]
+    assert "The maintenance window is open" in run["open"].result["msg"]
     made = run["made"].result["schedule"]
     assert (made["policy"]["probes"][0]["kind"], made["rings"][0]["canary"]) == ("services", True)
     assert run["longer"].result["schedule"]["duration_seconds"] == 18_000
@@ -115,11 +115,12 @@ def test_a_rollout_is_started_once_and_controlled_by_its_name(ansible: Ansible, 
     )
     assert run.code == 0, run.said
     assert run.changes() == ["checked", "started", "approved", "paused", "resumed", "aborted"]
-    assert "another policy; use a new name" in run["other"].result["msg"]
+    assert "a different policy; use a new name" in run["other"].result["msg"]
     assert run["paused"].result["diff"]["after"]["state"] == "paused"
     assert "is paused" in run["waited"].result["msg"]
     (shown,) = run["shown"].result["rollouts"]
     assert (shown["state"], len(shown["targets"])) == ("aborted", 1)
+    assert shown["targets"][0]["record"]["headline"]
 
 
 def test_a_careful_rollout_is_filled_in_by_the_control_plane(ansible: Ansible, host: dict[str, Any]) -> None:

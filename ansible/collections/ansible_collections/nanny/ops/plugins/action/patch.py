@@ -59,7 +59,7 @@ class ActionModule(ActionBase):
         if self._task.check_mode:
             options["mode"] = "dry-run"
         if options["mode"] == "apply":
-            self._display.warning(NO_PROTECTION + " Only an agent can protect a guest; see nanny.ops.order.")
+            self._display.warning(NO_PROTECTION + " A snapshot requires an agent; see nanny.ops.order.")
         environment = {}
         self._compute_environment_string(environment)
         environment["NANNY_KEEP_DOWNGRADES"] = "1"  # no control plane holds these versions here

@@ -90,7 +90,7 @@ attributes:
     description: Can run in C(check_mode) and reports what would change without changing anything.
     support: full
   diff_mode:
-    description: Reports what has changed, or in C(check_mode) would change, in diff mode.
+    description: In diff mode, reports what changed, or what would change in C(check_mode).
     support: full
   action_group:
     description: Uses the defaults of the group C(nanny.ops.nanny).
@@ -117,11 +117,11 @@ attributes:
     GUEST = r"""
 options:
   guest:
-    description: The name or VMID of the guest, in place of O(agent_id), O(hostname) and O(vmid).
+    description: The name or VMID of the guest, instead of O(agent_id), O(hostname) and O(vmid).
     type: str
     version_added: 0.8.0
   cluster:
-    description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
+    description: The name or ID of the cluster of O(guest). Required if several clusters have such a guest.
     type: str
     version_added: 0.8.0
 """

@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Documentation of the options of a patch order."""
+"""Documentation of the options of a patch."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ class ModuleDocFragment:
     DOCUMENTATION = r"""
 options:
   script_id:
-    description: ID of the script. Defaults to the shipped script for the target's system.
+    description: ID of the patch script. Defaults to the bundled script for the target's operating system.
     type: str
   script_args:
     description: Additional arguments of the script. They are split like shell words, but no shell runs them.
     type: str
   exclude:
-    description: Packages to leave unchanged, by name or by a pattern with C(*) and C(?).
+    description: Packages to skip, by name or by a pattern with C(*) and C(?).
     type: list
     elements: str
   only:
@@ -28,7 +28,7 @@ options:
     description: Install only updates that the distribution marks as security updates.
     type: bool
   cves:
-    description: Install only the updates that close these CVEs. Of a selection, only the exposed targets are patched.
+    description: Install only the updates that fix these CVEs. Selected targets that are not affected are skipped.
     type: list
     elements: str
   dist_upgrade:
@@ -38,49 +38,61 @@ options:
     description: Also remove packages that are no longer needed.
     type: bool
   conffiles:
-    description: Whether to keep modified configuration files, or to hold back packages that would prompt about them.
+    description:
+      - What to do with a configuration file that was modified locally.
+      - V(keep) installs the update and keeps the modified file.
+      - V(hold-back) skips each update that would prompt about such a file.
     type: str
     choices: [keep, hold-back]
   repair:
-    description: Repair an interrupted transaction.
+    description: Repair an interrupted transaction of the package manager.
     type: bool
   lock_timeout_seconds:
     description: Seconds to wait for another package manager.
     type: int
   protect:
-    description: The protection required before any change, so that a guest can be restored.
+    description:
+      - The snapshot or backup that a guest gets before the patch. Without a snapshot, there is no automatic rollback.
+      - V(none) takes no snapshot and no backup. This is the default, unless a rollout or schedule uses C(careful).
+      - V(prefer-snapshot) takes a snapshot if possible, or else creates a backup on O(backup_storage). If neither is
+        possible, the guest is patched anyway, with a warning.
+      - V(require-snapshot) does not patch the guest if no snapshot can be taken.
+      - V(require-backup) does not patch the guest without a recent backup.
     type: str
     choices: [none, prefer-snapshot, require-snapshot, require-backup]
   backup_max_age_hours:
-    description: Maximum age of the newest backup, in hours.
+    description: Maximum age in hours of an existing backup that counts as recent.
     type: int
   backup_storage:
-    description: Storage for a new backup if none is recent enough, or if a preferred snapshot is not possible.
+    description: Storage for a new backup, which is created if no backup is recent enough, or if V(prefer-snapshot)
+      cannot take a snapshot.
     type: str
   keep_backups:
     description:
-      - Never remove a backup that the patch makes; otherwise it expires like a snapshot.
-      - If this is left out, a stored schedule keeps its value.
+      - Keep the backup that the patch creates permanently. By default, the backup expires like a snapshot.
+      - If this option is omitted, an existing schedule keeps its value.
     type: bool
     version_added: 0.4.0
   rollback:
-    description: Whether to roll a guest back to its snapshot if it is unhealthy afterwards.
+    description:
+      - Whether to roll a guest back to its snapshot if the health check fails after the patch.
+      - A rollback discards all changes in the guest since the snapshot.
     type: str
     choices: [auto, never]
   snapshot_keep:
-    description: Number of snapshots created by orders to keep for each guest.
+    description: Number of nanny-ops snapshots to keep for each guest.
     type: int
   snapshot_max_age_hours:
-    description: Maximum age of these snapshots, in hours.
+    description: Maximum age of the nanny-ops snapshots of a guest, in hours.
     type: int
   start_stopped:
     description: Start a stopped guest for the patch, and stop it afterwards.
     type: bool
   rehearse:
     description:
-      - Try the change on an isolated clone of the container first. The guest then gets exactly the versions of the
-        clone, or is left as it was.
-      - The node must allow rehearsals. Other targets than containers are refused.
+      - Test the updates on an isolated clone of the container first. If the test passes, the container gets exactly the
+        tested versions. Otherwise, the container is not changed.
+      - The node's policy must allow rehearsals. Hosts and virtual machines are refused.
     type: bool
   restart_services:
     description: Restart the services that still use replaced files, before the post hooks and the probes.
@@ -93,32 +105,42 @@ options:
     description: Also update the images of the Docker Compose projects in a guest.
     type: bool
   include_held:
-    description: Suspects of failed patches to install although they are held back.
+    description: Packages to install although nanny-ops holds them as suspected causes of a failed patch.
     type: list
     elements: str
     version_added: 0.5.0
   ignore_exclusion:
-    description: Patch a guest that is named by its number although an admin has excluded it.
+    description: Patch a guest although an admin excluded it. The guest must be selected by its VMID.
     type: bool
     version_added: 0.5.0
   undo_losses:
-    description: Also roll back for a lost function, such as a page that is gone, if a restart does not bring it back.
+    description: Also roll back if a service still runs but no longer works, for example if a web page is missing. The
+      service is restarted first.
     type: bool
     version_added: 0.6.0
   save_packages:
-    description: With the probe C(services), save each replaced package for 14 days, for a downgrade. On by default.
+    description:
+      - Save the previous version of each updated package for 14 days, so that the update can be downgraded.
+      - Enabled by default. Requires the probe V(services).
     type: bool
     version_added: 0.7.0
   auto_downgrade:
-    description: Downgrade the likely suspect of a broken guest that cannot be rolled back. A new careful schedule does.
+    description:
+      - If the patch breaks a guest that cannot be rolled back, downgrade the update that is the likely cause.
+      - Enabled by default in a new rollout or schedule with C(careful).
     type: bool
     version_added: 0.7.0
   replace_packages:
-    description: With apt, install or leave a release that replaces packages as a whole. A new careful schedule does.
+    description:
+      - With apt, also install a new release of a program that replaces packages, for example renamed ones. The packages
+        of such a release are installed together or skipped together.
+      - Enabled by default in a new rollout or schedule with C(careful).
     type: bool
     version_added: 0.7.0
   portainer_stacks:
-    description: With C(update_images), also update the stacks of Portainer. A new careful schedule does so.
+    description:
+      - With O(update_images), also update the stacks of Portainer.
+      - Enabled by default in a new rollout or schedule with C(careful).
     type: bool
     version_added: 0.7.0
   run_updaters:
@@ -126,7 +148,8 @@ options:
     type: bool
     version_added: 0.5.0
   accept_outside_data:
-    description: Projects and applications that are updated although no snapshot covers their data, without a rollback.
+    description: Compose projects and applications to update although no snapshot covers their data. They are not rolled
+      back after a failure.
     type: list
     elements: str
   bake_seconds:
@@ -147,7 +170,7 @@ options:
         type: str
         required: true
       args:
-        description: Its arguments.
+        description: The arguments of the script.
         type: list
         elements: str
       timeout_seconds:
@@ -167,7 +190,10 @@ options:
     elements: dict
     suboptions:
       kind:
-        description: The kind of probe.
+        description:
+          - The kind of probe.
+          - V(services) is the automatic health check. It compares the services and ports of the target before and after
+            the patch.
         type: str
         choices: [unit, tcp, http, command, load, services, check]
         required: true
@@ -203,6 +229,6 @@ options:
         description: Maximum one-minute load average per CPU.
         type: float
       timeout_seconds:
-        description: Time limit of one check in seconds.
+        description: Time limit of the probe in seconds.
         type: int
 """

@@ -11,7 +11,7 @@ class ModuleDocFragment:
     DOCUMENTATION = r"""
 options:
   team:
-    description: The name or ID of the team; needed if the token is valid in several.
+    description: The name or ID of the team. Required if the token is valid in several teams.
     type: str
   mode:
     description: Install updates, or only list them.
@@ -22,7 +22,7 @@ options:
     description: The time limit of the script on each target.
     type: int
   select:
-    description: The targets that match every given key.
+    description: The hosts and guests to patch. A target must match every given key.
     type: dict
     suboptions: &selection
       kinds:
@@ -35,16 +35,17 @@ options:
         type: list
         elements: str
       vmids:
-        description: IDs of guests.
+        description: VMIDs of guests.
         type: list
         elements: int
       guest_ids:
-        description: Guests by C(nanny.guest_id) of the inventory, which tells apart equal VMIDs of several clusters.
+        description: IDs of guests, from the inventory variable C(nanny.guest_id). Unlike a VMID, this ID is unique
+          across clusters.
         type: list
         elements: str
         version_added: 0.7.0
       ranges:
-        description: Ranges of guest IDs, such as V(100-199).
+        description: Ranges of VMIDs, such as V(100-199).
         type: list
         elements: str
       names:
@@ -72,25 +73,25 @@ options:
         type: list
         elements: str
       updates:
-        description: Targets with such pending updates.
+        description: Only targets that have pending updates of this kind.
         type: str
         choices: [security, any, unknown]
   exclude_targets:
-    description: Targets to leave out.
+    description: The hosts and guests to skip.
     type: dict
     suboptions: *selection
   all:
-    description: Select all guests; needed if O(select) is empty.
+    description: Select all guests. Required if O(select) is empty.
     type: bool
   reboot:
-    description: When to reboot a patched target; unless given V(never), or V(if-required) with the careful defaults.
+    description: When to reboot a patched target. Defaults to V(never), or to V(if-required) with C(careful).
     type: str
     choices: [never, if-required, always]
   reboot_timeout_seconds:
-    description: The time that a reboot may take.
+    description: Time limit of a reboot in seconds.
     type: int
   rings:
-    description: The rings in order; targets that no ring takes form a last one.
+    description: The stages of the rollout, in order. Targets that match no ring are patched last.
     type: list
     elements: dict
     suboptions:
@@ -99,90 +100,99 @@ options:
         type: str
       canary:
         description:
-          - For the first ring. Take the targets that have updates and the tag C(canary).
-          - If there are none, take one that has updates, if possible without the tag C(prod) and without HA.
+          - Only for the first ring. Selects the targets that have pending updates and the tag C(canary).
+          - If no such target exists, one target with pending updates is chosen, if possible without the tag C(prod) and
+            without HA.
         type: bool
         version_added: 0.3.0
       names:
-        description: Take targets with these names or shell patterns.
+        description: Select the targets with these names or shell patterns.
         type: list
         elements: str
       tags:
-        description: Take targets with these tags.
+        description: Select the targets with these tags.
         type: list
         elements: str
       percent:
-        description: Take targets until this share of all is reached.
+        description: Add targets to the ring until this percentage of all targets is reached.
         type: int
       concurrency:
-        description: Targets at a time.
+        description: Number of targets that are patched at the same time.
         type: int
       widen:
         description:
-          - Take one more target at a time for each that succeeds, up to the limits of node, storage and cluster.
-          - A new careful schedule or a careful rollout does that in each ring without O(rings[].concurrency).
+          - Increase the concurrency by one after each successful target, up to the limits for node, storage and
+            cluster.
+          - In a new rollout or schedule with C(careful), this is the default of each ring without
+            O(rings[].concurrency).
         type: bool
         version_added: 0.7.0
       bake_seconds:
-        description: The time to wait before the next ring.
+        description: Seconds to wait before the next ring starts.
         type: int
       max_failures:
-        description: Failures that do not halt the rollout.
+        description: Number of targets in the ring that may fail without halting the rollout.
         type: int
       max_failure_percent:
-        description: The same as a share of the ring.
+        description: Percentage of the targets in the ring that may fail without halting the rollout.
         type: int
       accept:
-        description: Further outcomes that count as success.
+        description: Task results besides V(ok) and V(nothing_to_do) that count as success, such as V(partial).
         type: list
         elements: str
   service_tags:
-    description: Patterns of tags whose members are never down at the same time; V(service-*) unless given.
+    description: Patterns of tags. Guests that share a matching tag are never down at the same time. Defaults to
+      V(service-*).
     type: list
     elements: str
   approvers:
     description: The number of users who must approve the plan, at most 2.
     type: int
   versions:
-    description: With V(tested), later rings install the versions that the first ring got.
+    description: With V(tested), later rings install the same versions as the first ring.
     type: str
     choices: [newest, tested]
   if_gone:
-    description: What happens if a tested version is not offered any more.
+    description: What to do if a tested version is no longer available in the repository.
     type: str
     choices: [skip, halt, install]
   if_untested:
-    description: What happens if a target needs an update that no canary got.
+    description: What to do if a target needs an update that was not tested on a canary.
     type: str
     choices: [skip, halt, install]
   after_failure:
-    description:
-      - With V(continue), targets that need repair are left out, and
-        the next run of a schedule replaces a rollout that failures have halted.
+    description: With V(continue), targets that need repair are skipped. If failures halted a rollout, the next run of
+      the schedule replaces that rollout.
     type: str
     choices: [wait, continue]
   max_rollbacks:
     description:
-      - With O(after_failure=continue) and more than V(1), the same run goes on after a rollback. It tries parts of the
-        guest's updates until only the faulty one is left, and rolls the guest back at most so often.
+      - Maximum number of rollbacks of one guest in a run. Requires O(after_failure=continue).
+      - With a value above V(1), the rollout finds the faulty update by bisection after a rollback, and installs the
+        other updates.
     type: int
     version_added: 0.6.0
   min_age_hours:
-    description: Hours since a check first saw a version until it is installed; fixes of exploited CVEs do not wait.
+    description: Install a version only this many hours after an update check first found it. Updates that fix exploited
+      CVEs are installed at once.
     type: int
   recheck_minutes:
     description:
-      - Minutes after the last ring until the probe C(services) looks at each changed target once more.
-      - V(0) means never.
+      - Repeat the health check V(services) on each changed target this many minutes after the last ring.
+      - V(0) disables this second health check.
     type: int
   halt_on:
-    description: With V(verdict) a target that is degraded or unknown after its patch has failed, whatever the outcome.
+    description:
+      - Which targets count as failed.
+      - With V(outcome), only the targets whose patch failed.
+      - With V(verdict), also the targets whose health is degraded or unknown after a successful patch.
     type: str
     choices: [outcome, verdict]
   approval_hours:
     description: Hours until a request for approval expires.
     type: int
   wait_seconds:
-    description: How long a target may wait for its agent, its service or quorum.
+    description: Seconds that a target may wait for its agent, for other guests with the same service tag, or for
+      quorum.
     type: int
 """

@@ -14,14 +14,14 @@ def package_changes(orders, security=None, action=None, names=None):
     if isinstance(orders, Mapping):
         orders = [orders]
     if not isinstance(orders, (list, tuple)):
-        raise AnsibleFilterError("nanny.ops.package_changes takes an order, a result of a task, or a list of them")
+        raise AnsibleFilterError("nanny.ops.package_changes takes a patch, a registered result, or a list of them")
     changes = [change for order in orders for change in _changes_of(order)]
     return [item for item in changes if _matches(item, security, action, names)]
 
 
 def _changes_of(order):
     if not isinstance(order, Mapping):
-        raise AnsibleFilterError("nanny.ops.package_changes cannot read '%s' as an order" % (order,))
+        raise AnsibleFilterError("nanny.ops.package_changes cannot read '%s' as the result of a patch" % (order,))
     if "results" in order:  # a task with a loop
         return [change for item in order["results"] for change in _changes_of(item)]
     order = order.get("order", order.get("operation", order)) or {}

@@ -1,15 +1,15 @@
 ---
 DOCUMENTATION:
   name: package_changes
-  short_description: Packages that orders changed
+  short_description: Packages that patches changed
   version_added: 0.1.0
   description:
-    - Returns the packages of orders as one list, each with its order and target.
+    - Returns the changed packages of patches as one list, each with its task and target.
   author:
     - The authors of nanny-ops (@nanny-ops)
   options:
     _input:
-      description: An order, a registered result of M(nanny.ops.order), also from a loop, or a list of these.
+      description: A patch, a registered result of M(nanny.ops.order), also from a loop, or a list of these.
       type: raw
       required: true
     security:

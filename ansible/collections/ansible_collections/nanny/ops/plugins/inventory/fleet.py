@@ -11,8 +11,9 @@ version_added: 0.1.0
 description:
   - Gets all hosts with an agent and their guests from the control plane, 2000 per request.
   - All data about a host is in its variable C(nanny), with further reported details in C(nanny.facts).
-  - C(nanny.condition.state) says how its patches have left it, and C(nanny.story) why, as in M(nanny.ops.guest_info).
-  - An order for it needs C(nanny.agent_id) and C(nanny.vmid).
+  - C(nanny.condition.state) is the health status, and C(nanny.story) has the failure details, as in
+    M(nanny.ops.guest_info).
+  - To patch or reboot a host with M(nanny.ops.order), pass its C(nanny.agent_id) and C(nanny.vmid).
   - The variable C(nanny_control_plane) has the C(url), C(ca_file) and C(validate_certs) of this inventory, for
     tasks that call the control plane. The token is in no variable.
   - A relative O(ca_file) in the inventory file is looked for beside that file, and then in the current directory.
@@ -47,8 +48,8 @@ options:
       - Prefix of the group names.
       - There are groups by kind, node, cluster, tag, pool, operating system, status and patch status, and one for hosts
         that need a restart, such as C(nanny_lxc), C(nanny_node_pve1), C(nanny_tag_web), C(nanny_restart_required).
-      - Each condition has a group, such as C(nanny_condition_works) and C(nanny_condition_needs_repair).
-      - C(nanny_unreachable) has the hosts to which nothing may connect.
+      - Each health status has a group, such as C(nanny_condition_works) and C(nanny_condition_needs_repair).
+      - C(nanny_unreachable) contains the hosts that Ansible must not connect to.
     type: str
     default: nanny_
   connection:
@@ -58,9 +59,8 @@ options:
       - V(proxmox_pct_remote) runs commands in containers by C(pct) over SSH to their node, which needs the collection
         C(community.proxmox). Virtual machines are reached by their address.
       - V(none) sets nothing.
-      - Hosts to which nothing may connect, such as the machines of a lab, have the reason in
-        C(nanny.unreachable_reason). They get no C(ansible_host), and unless this is V(none), SSH ends before it
-        connects.
+      - Ansible must not connect to some hosts, such as simulated ones. C(nanny.unreachable_reason) gives the reason.
+        These hosts get no C(ansible_host). Unless this option is V(none), SSH fails before it connects to them.
     type: str
     choices: [address, proxmox_pct_remote, none]
     default: address

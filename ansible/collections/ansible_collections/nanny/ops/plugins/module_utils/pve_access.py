@@ -88,7 +88,7 @@ def plan_pool(pools):
     if CLONE_POOL in [row["poolid"] for row in pools]:
         return []
     given = {"poolid": CLONE_POOL, "comment": "nanny-ops; only for the clones of rehearsals"}
-    return [Step(["make the pool %s" % CLONE_POOL], "post", "pools", given)]
+    return [Step(["create the pool %s" % CLONE_POOL], "post", "pools", given)]
 
 
 def within_policy(lifetime, policy, current):
@@ -178,13 +178,13 @@ def _roles(want, current):
         existing = current.roles.get(name)
         privs = ",".join(held)
         if existing is None:
-            steps.append(Step(["make the role %s" % name], "post", "access/roles", {"roleid": name, "privs": privs}))
+            steps.append(Step(["create the role %s" % name], "post", "access/roles", {"roleid": name, "privs": privs}))
         elif set(existing) != set(held):
             descriptions = [
-                "give %s to the role %s" % (privilege, name) for privilege in sorted(set(held) - set(existing))
+                "add %s to the role %s" % (privilege, name) for privilege in sorted(set(held) - set(existing))
             ]
             descriptions += [
-                "take %s from the role %s" % (privilege, name) for privilege in sorted(set(existing) - set(held))
+                "remove %s from the role %s" % (privilege, name) for privilege in sorted(set(existing) - set(held))
             ]
             steps.append(Step(descriptions, "put", "access/roles/%s" % name, {"privs": privs}))
     return steps
@@ -193,17 +193,17 @@ def _roles(want, current):
 def _user(want, current):
     if current.user is None:
         given = {"userid": want.user, "comment": want.comment}
-        return [Step(["make the user %s" % want.user], "post", "access/users", given)]
+        return [Step(["create the user %s" % want.user], "post", "access/users", given)]
     descriptions, given = [], {}
     if not int(current.user.get("enable", 1)):
         descriptions.append("enable the user %s" % want.user)
         given["enable"] = 1
     if int(current.user.get("expire") or 0):
-        descriptions.append("let the user %s not expire" % want.user)
+        descriptions.append("remove the expiry date of the user %s" % want.user)
         given["expire"] = 0
     if current.user.get("groups"):
         descriptions += [
-            "take the user %s out of the group %s" % (want.user, group) for group in sorted(current.user["groups"])
+            "remove the user %s from the group %s" % (want.user, group) for group in sorted(current.user["groups"])
         ]
         given["groups"] = ""
     return [Step(descriptions, "put", "access/users/%s" % want.user, given)] if descriptions else []
@@ -228,7 +228,7 @@ def _drop_token(want, reason):
 
 def _add_token(want, lifetime, now):
     given = {"privsep": 1, "expire": _expire(lifetime, now), "comment": want.comment}
-    return Step(["make the token %s" % _token_id(want)], "post", _token_path(want), given)
+    return Step(["create the token %s" % _token_id(want)], "post", _token_path(want), given)
 
 
 def _change_token(want, current, lifetime, now):
@@ -266,7 +266,7 @@ def _grants(want, current):
         description = "grant %s on %s to %s%s" % (role, path, principal, _propagation(on))
         steps.append(Step([description], "put", "access/acl", {"propagate": on, **_row(path, role, principal, token)}))
     for (path, role), principal in spare:
-        description = "take %s on %s from %s" % (role, path, principal)
+        description = "revoke %s on %s from %s" % (role, path, principal)
         steps.append(Step([description], "put", "access/acl", {"delete": 1, **_row(path, role, principal, token)}))
     return steps
 
@@ -303,7 +303,7 @@ def _principal_name(principal, token):
 
 
 def _propagation(propagate):
-    return "" if propagate else ", not below it"
+    return "" if propagate else ", without propagation"
 
 
 def _plain_user(user):

@@ -11,8 +11,9 @@ module: agent
 short_description: Revoke an agent, resume its node, or move it to another team
 version_added: 0.1.0
 description:
-  - A revoked agent is refused everywhere and stops; a user must enroll it again.
-  - After several failures in a row a node is paused and gets no orders of batches; O(state=resumed) ends the pause.
+  - Revoking an agent invalidates its credentials, and the agent stops. To use the node again, enroll it again.
+  - After several consecutive failures, nanny-ops pauses a node, and patches of several targets wait for that node.
+    O(state=resumed) ends the pause.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -28,9 +29,9 @@ options:
   state:
     description:
       - V(revoked) revokes the agent and all of its tokens.
-      - V(resumed) resumes its node if it is paused.
-      - V(moved) moves it to O(team), with all data about its machine and guests. This requires a signed-in admin of
-        both teams, since an API token is valid in one team only.
+      - V(resumed) resumes the agent's node if the node is paused.
+      - V(moved) moves the agent to O(team), with all data about its node and guests. This requires a signed-in admin of
+        both teams, because an API token is valid in only one team.
     type: str
     choices: [revoked, resumed, moved]
     required: true

@@ -66,7 +66,8 @@ agents:
       returned: always
       sample: healthy
     problems:
-      description: What it cannot read or do in Proxmox VE, each with C(text) and the C(command) that fixes it.
+      description: The agent's problems with access to Proxmox VE, each with C(text) and the C(command) that fixes the
+        problem.
       type: list
       elements: dict
       returned: always

@@ -13,7 +13,7 @@ version_added: 0.3.0
 description:
   - Lists the CVEs that can be fixed or are exploited, the most urgent first, or the state of one CVE on each host and
     guest.
-  - An empty list means that nothing is open only if RV(unknowns) is empty too.
+  - An empty list is conclusive only if RV(unknowns) is empty too.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -35,7 +35,7 @@ options:
     type: bool
     default: false
   all:
-    description: Also CVEs without a fix, negligible and accepted ones.
+    description: Also list CVEs that have no fix, are negligible, or were accepted as a risk.
     type: bool
     default: false
 """
@@ -47,7 +47,7 @@ EXAMPLES = r"""
     exploited: true
   register: urgent
 
-- name: Find out who has a CVE
+- name: List the hosts and guests that a CVE affects
   nanny.ops.cve_info:
     cve: CVE-2024-6387
   register: vulnerability
@@ -88,12 +88,13 @@ findings:
       returned: always
       sample: web1
     state:
-      description: Such as V(fix_available) or V(not_affected). V(unknown) and V(not_covered) are not clean.
+      description: Such as V(fix_available) or V(not_affected). With V(unknown) or V(not_covered), the host or guest may
+        be affected.
       type: str
       returned: always
       sample: fix_available
 unknowns:
-  description: Sentences on missing and stale data, and on what no feed covers.
+  description: Warnings about missing or outdated data, and about systems that no advisory feed covers.
   returned: success
   type: list
   elements: str

@@ -1,7 +1,7 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Guests that are left alone."""
+"""Exclude guests from patches."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ module: guest_exclusion
 short_description: Exclude a guest from all patches, or include it again
 version_added: 0.7.0
 description:
-  - No schedule, rollout or batch patches an excluded guest. A patch that has begun is not interrupted.
+  - No schedule, rollout or batch patches an excluded guest. A running patch is not interrupted.
   - The tag C(no-patch) in Proxmox VE excludes a guest too; this module does not change tags.
 author:
   - The authors of nanny-ops (@nanny-ops)
@@ -24,7 +24,7 @@ options:
     type: str
     required: true
   cluster:
-    description: The name or ID of its cluster; needed if several have such a guest.
+    description: The name or ID of the cluster of O(guest). Required if several clusters have such a guest.
     type: str
   state:
     description: Whether the guest is excluded.
@@ -37,15 +37,16 @@ options:
     default: ""
   expires_at:
     description:
-      - The end in UTC and ISO 8601. By default the exclusion applies until it is removed.
-      - Once that time has passed, the task changes nothing, and warns.
+      - The time at which the exclusion expires, in UTC and ISO 8601. By default, the exclusion applies until it is
+        removed.
+      - If this time is in the past, the module changes nothing and prints a warning.
     type: str
     default: ""
 """
 
 EXAMPLES = r"""
 ---
-- name: Leave the vendor's appliance alone
+- name: Exclude the vendor's appliance
   nanny.ops.guest_exclusion:
     guest: erp1
     reason: the vendor patches it
@@ -64,7 +65,7 @@ guest_id:
   type: str
   sample: guest-19ab
 exclusion:
-  description: The guest's exclusion, in check mode the present one; null if it has none.
+  description: The guest's exclusion, or null if the guest is not excluded. In check mode, the existing exclusion.
   returned: success
   type: dict
   sample: {reason: the vendor patches it, expires_at: null, has_tag: false}
@@ -100,7 +101,7 @@ def work(module, plane):
         answer = plane.ask("exclude guest" if after else "include guest", body=after or None, guest_id=guest["id"])
         exclusion = answer["exclusion"]
         if after and answer["running"]:
-            module.warn("A patch of %s has begun, and goes on: %s" % (guest["name"], ", ".join(answer["running"])))
+            module.warn("A running patch of %s continues: %s" % (guest["name"], ", ".join(answer["running"])))
     return outcome(before, after, guest_id=guest["id"], exclusion=exclusion)
 
 

@@ -1,18 +1,18 @@
 #!/usr/bin/python
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Packages that are held back."""
+"""Hold packages at their installed versions."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
 ---
 module: hold
-short_description: Hold packages back, or release them
+short_description: Hold packages at their installed versions, or release them
 version_added: 0.1.0
 description:
-  - An active hold keeps a package at its version in every new order, and every result names it.
-  - Existing orders keep the holds that they were placed with.
+  - While a hold is active, every new patch skips the package, and lists it in the result.
+  - Patches that were requested earlier are not affected.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -24,7 +24,7 @@ options:
     type: str
     required: true
   state:
-    description: Whether the package is held back in O(scope).
+    description: Whether the package is held in O(scope).
     type: str
     choices: [present, absent]
     default: present
@@ -36,7 +36,7 @@ options:
       - V(fleet) is the whole team.
       - V(group) is every agent and guest with the tag O(tag).
       - V(host) is the host of O(agent_id) itself, not its guests.
-      - V(guest) is the guest O(guest) or O(guest_id), wherever it moves.
+      - V(guest) is the guest O(guest) or O(guest_id), also after a migration.
     type: str
     choices: [fleet, group, host, guest]
     default: fleet
@@ -53,7 +53,7 @@ options:
     type: str
     version_added: 0.7.0
   cluster:
-    description: The name or ID of the cluster of O(guest); needed if several have such a guest.
+    description: The name or ID of the cluster of O(guest). Required if several clusters have such a guest.
     type: str
     version_added: 0.7.0
   guest_id:
@@ -68,7 +68,7 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: Hold containerd back until the fix is released
+- name: Hold containerd until the fix is released
   nanny.ops.hold:
     package: containerd
     reason: 1.7.29 breaks Docker in containers

@@ -11,7 +11,7 @@ module: image_info
 short_description: List the container images of guests
 version_added: 0.3.0
 description:
-  - Lists the images that Docker runs in guests by their last checks, those with updates first.
+  - Lists the Docker images in guests as of the last update check. Images with an update are listed first.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -66,7 +66,7 @@ images:
       returned: always
       sample: pending
     why:
-      description: Why a patch leaves it; empty if it does not.
+      description: Why a patch skips the image. Empty if a patch does not skip it.
       type: str
       returned: always
       sample: files_differ

@@ -12,7 +12,7 @@ short_description: Find the cause of a problem of a host or a guest
 version_added: 0.2.0
 description:
   - Starts an investigation and waits for its diagnosis, cancels one, or approves an action that it proposes.
-  - An investigation only reads, so starting one is no change. In check mode none is started.
+  - An investigation is read-only, so the module reports no change. In check mode, no investigation is started.
   - The task fails unless the investigation completes. A partial diagnosis gives a warning.
 author:
   - The authors of nanny-ops (@nanny-ops)
@@ -25,7 +25,8 @@ options:
     description:
       - V(present) starts an investigation.
       - V(cancelled) cancels O(investigation_id) if it has not ended.
-      - V(approved) approves O(action) of O(investigation_id). It is ordered if a new check confirms it.
+      - V(approved) approves O(action) of O(investigation_id). The action runs if a new check confirms
+        the diagnosis.
     type: str
     choices: [present, cancelled, approved]
     default: present
@@ -33,13 +34,13 @@ options:
     description: The problem, in 10 to 2000 characters.
     type: str
   agent_id:
-    description: ID of the node's agent. A host needs this or O(hostname).
+    description: ID of the node's agent. If the target is the node itself, this option or O(hostname) is required.
     type: str
   hostname:
     description: Host name of the node's agent.
     type: str
   vmid:
-    description: ID of the guest. Defaults to the host itself.
+    description: VMID of the guest. Without a guest, the node itself is the target.
     type: int
   priority:
     description: Shown with the investigation.
@@ -47,10 +48,12 @@ options:
     choices: [low, medium, high]
     default: medium
   timeout_seconds:
-    description: Seconds after which it ends with a partial diagnosis; by default the control plane's setting.
+    description: Seconds after which the investigation ends with a partial diagnosis. Defaults to the control plane's
+      setting.
     type: int
   expires_at:
-    description: When it expires if the agent has not started it, in UTC and ISO 8601; by default in a day.
+    description: Time at which the investigation expires unless it has started, in UTC and ISO 8601. Defaults to one day
+      from now.
     type: str
   idempotency_key:
     description: A name for the request. For a day, the same request with the same name returns the same investigation.
@@ -63,16 +66,17 @@ options:
     type: int
   careful:
     description:
-      - Let the approved patch of a guest restart the services that use replaced files.
-      - With or without it, that patch gets a snapshot or backup where possible, a health check and a rollback.
+      - If the approved action patches a guest, also restart the services that use replaced files.
+      - Regardless of this option, such a patch has a snapshot or backup where possible, a health check and automatic
+        rollback.
     type: bool
     version_added: 0.4.0
   wait:
-    description: Whether to wait for the diagnosis, or until an approved action is ordered.
+    description: Whether to wait for the diagnosis, or until an approved action is started.
     type: bool
     default: true
   wait_timeout:
-    description: Seconds to wait. After them the task fails, and the investigation continues.
+    description: Seconds to wait. After this time, the module fails, and the investigation continues.
     type: int
     default: 900
 """
@@ -220,7 +224,7 @@ def _wait(module, plane, investigation_id):
         reason = (
             investigation["reason"]
             if has_ended(investigation)
-            else "It did not end within %d s, and continues." % timeout
+            else "The investigation did not end within %d s, and continues." % timeout
         )
         module.fail_json(
             msg="%s has the status %s. %s" % (investigation["id"], investigation["status"], reason),

@@ -8,11 +8,11 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: notification
-short_description: Send reports and alarms by mail, to a URL or to a monitor
+short_description: Send reports and alerts by e-mail, to a URL or to a monitor
 version_added: 0.7.0
 description:
   - Adds, changes or removes a notification. The token needs the scope C(admin), and the control plane version 0.7.0.
-  - It sends no message; try one with C(nanny-ops notification test NAME).
+  - The module sends no message. To send a test message, run C(nanny-ops notification test NAME).
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -22,20 +22,20 @@ attributes:
   check_mode:
     support: partial
     details:
-      - The control plane shows no stored credentials, and confirms no guess of them. So check mode compares neither
-        O(target_url) nor O(secret), and of O(mail) only the recipients.
+      - The control plane never reveals stored credentials. Check mode therefore ignores O(target_url), O(secret), and
+        all keys of O(mail) except the recipients.
 options:
   name:
     description: The name of the notification.
     type: str
     required: true
   state:
-    description: Whether it exists. Its unsent messages are removed with it.
+    description: Whether the notification exists. Removing a notification also removes its unsent messages.
     type: str
     choices: [present, absent]
     default: present
   team:
-    description: The name or ID of the team; needed if the token is valid in several.
+    description: The name or ID of the team. Required if the token is valid in several teams.
     type: str
   mail:
     description: The recipients and the SMTP server. A new notification needs this or O(target_url).
@@ -76,8 +76,9 @@ options:
     type: bool
   rules:
     description:
-      - The messages that it gets. V(digest) is the API's name of V(report).
-      - By default a new mail address gets V(report) and V(failures), a new URL V(failures), and others keep theirs.
+      - The kinds of messages to send. V(digest) is an alias of V(report).
+      - The default is V(report) and V(failures) for a new e-mail address, and V(failures) for a new URL. An existing
+        notification keeps its rules.
     type: list
     elements: str
     choices: [report, digest, failures, changes, all, cves-weekly, cves-monthly]
@@ -86,13 +87,14 @@ options:
     type: list
     elements: str
   enabled:
-    description: Whether messages are sent. By default a new notification is enabled, and others stay as they are.
+    description: Whether messages are sent. By default, a new notification is enabled, and an existing notification is
+      not changed.
     type: bool
 """
 
 EXAMPLES = r"""
 ---
-- name: Mail the morning report and failures
+- name: Send run reports and failures by e-mail
   nanny.ops.notification:
     name: me
     mail:

@@ -11,12 +11,12 @@ module: once
 short_description: Handle an event only once
 version_added: 0.1.0
 description:
-  - Claims a piece of work for the running playbook, and records when it is done.
-  - Completed work cannot be claimed again. If a playbook is killed, the next one that asks takes over its work; it
-    waits while that playbook or one of its modules is still running.
-  - The tasks between claim and completion run to their end once. After a kill they start again, so they must be
-    idempotent, as Ansible tasks usually are. A step that must not be repeated needs its own key, such as
-    O(nanny.ops.order#module:idempotency_key).
+  - Prevents a playbook from handling the same event twice. Claim the event with O(state=begun), run your tasks, and
+    then set O(state=done).
+  - An event that is done cannot be claimed again. If a playbook is killed, the next playbook takes over its claim, but
+    first waits until the killed playbook and its modules have exited.
+  - After a kill, the tasks between claim and completion run again, so they must be idempotent. A step that must not be
+    repeated needs its own key, such as O(nanny.ops.order#module:idempotency_key).
 author:
   - The authors of nanny-ops (@nanny-ops)
 attributes:
@@ -65,7 +65,7 @@ EXAMPLES = r"""
   ansible.builtin.meta: end_play
   when: not taken.mine
 
-- name: Restart what needs a restart
+- name: Reboot the node
   nanny.ops.order:
     agent_id: "{{ ansible_eda.event.nanny.detail.agent_id }}"
     kind: reboot

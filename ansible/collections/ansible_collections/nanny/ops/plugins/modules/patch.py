@@ -8,20 +8,25 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: patch
-short_description: Patch a target that has no agent
+short_description: Patch a host or container without an agent, and without a snapshot
 version_added: 0.1.0
 description:
-  - Makes no snapshot, and rolls nothing back. For a guest whose node has an agent, use M(nanny.ops.order).
-  - Runs the same patch scripts as an agent, over Ansible's connection to the target, and returns the result in the same
-    format. Needs no control plane, no agent, and no Python on the target.
-  - The script is chosen by the target's os-release and verified on the target by its SHA-256. It runs in its own
-    session with its own time limit, and continues if the connection is lost; the result is then fetched later.
-  - Only one run is allowed on a target at a time. A second run, or an agent's job in the same container, ends as
-    V(blocked) and changes nothing.
+  - Installs all pending package updates on the target, over Ansible's connection. By default, the target is not
+    rebooted.
+  - This module never takes a snapshot or backup, so a failed patch cannot be rolled back. To patch guests with a
+    snapshot, a health check and automatic rollback, use M(nanny.ops.rollout) with C(careful=true).
+  - The playbook C(nanny.ops.patch) has the same name. By default, the playbook also takes no snapshot. With C(-e
+    careful=true), the playbook uses M(nanny.ops.rollout).
+  - The module runs the same patch scripts as an agent. It needs no control plane, no agent, and no Python on the
+    target.
+  - The script is chosen by the target's os-release and verified on the target by its SHA-256. The script has its own
+    time limit, and continues if the connection is lost; the result is then fetched later.
+  - Only one patch runs on a target at a time. A second patch, also one by an agent, has the result V(blocked) and
+    changes nothing.
   - The target needs root, POSIX C(sh), and tools such as C(flock), C(setsid), C(sha256sum) and C(timeout) from
     util-linux and coreutils or from busybox.
   - Check mode is a dry run that reports the packages that would change.
-  - Any outcome other than V(ok) or V(nothing_to_do) fails the task with the reason, unless it is listed in O(accept).
+  - The module fails unless the result is V(ok), V(nothing_to_do), or listed in O(accept).
 author:
   - The authors of nanny-ops (@nanny-ops)
 options:
@@ -31,14 +36,13 @@ options:
     choices: [apply, dry-run]
     default: apply
   exclude:
-    description: Packages to leave unchanged, by name or by a pattern with C(*) and C(?).
+    description: Packages to skip, by name or by a pattern with C(*) and C(?).
     type: list
     elements: str
     default: []
   holds:
-    description:
-      - Packages to hold back, each with a reason. They are left unchanged and reported in RV(order.report) with
-        V(exception) and the reason. No hold is set on the target.
+    description: Packages to skip, each with a reason. RV(order.report) lists them with the value V(exception) and the
+      reason. No hold is set in the target's package manager.
     type: list
     elements: dict
     default: []
@@ -48,7 +52,7 @@ options:
         type: str
         required: true
       reason:
-        description: Why it is held back.
+        description: Why the package is held.
         type: str
         default: ""
   only:
@@ -69,12 +73,15 @@ options:
     type: bool
     default: false
   conffiles:
-    description: Whether to keep modified configuration files, or to hold back packages that would prompt about them.
+    description:
+      - What to do with a configuration file that was modified locally.
+      - V(keep) installs the update and keeps the modified file.
+      - V(hold-back) skips each update that would prompt about such a file.
     type: str
     choices: [keep, hold-back]
     default: keep
   repair:
-    description: Repair an interrupted transaction.
+    description: Repair an interrupted transaction of the package manager.
     type: bool
     default: false
   lock_timeout_seconds:
@@ -82,7 +89,7 @@ options:
     type: int
     default: 300
   timeout_seconds:
-    description: Time limit of the script in seconds. After that it is killed with all its children.
+    description: Time limit of the script in seconds. After this time, the script and its child processes are killed.
     type: int
     default: 3600
   script:
@@ -98,8 +105,8 @@ options:
     description:
       - Whether to reboot the target if the script reports that it needs a reboot. The reboot is confirmed by a new boot
         ID, or in a container by a new start time of its first process.
-      - A node of Proxmox VE is not rebooted if that would take data of Ceph offline, or have HA fence other nodes.
-        Take the nodes of a cluster one at a time, with C(serial), since each is checked alone.
+      - A node of Proxmox VE is not rebooted if that would take data of Ceph offline, or make HA fence other nodes.
+        Each node is checked separately, so patch the nodes of a cluster one at a time, with C(serial).
     type: str
     choices: [never, if-required]
     default: never
@@ -108,7 +115,7 @@ options:
     type: int
     default: 600
   accept:
-    description: Outcomes besides V(ok) and V(nothing_to_do) that do not fail the task, such as V(partial).
+    description: Results besides V(ok) and V(nothing_to_do) that count as success, such as V(partial).
     type: list
     elements: str
     default: []
@@ -151,7 +158,7 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 order:
-  description: The result, in the format of an order of the control plane.
+  description: The result, in the same format as from M(nanny.ops.order).
   returned: always
   type: dict
   contains: &fields
@@ -176,12 +183,12 @@ order:
       returned: always
       sample: completed
     outcome:
-      description: The outcome, such as V(ok), V(nothing_to_do), V(partial), V(blocked) or V(timed_out).
+      description: The result, such as V(ok), V(nothing_to_do), V(partial), V(blocked) or V(timed_out).
       type: str
       returned: always
       sample: ok
     reason:
-      description: An explanation of the outcome.
+      description: An explanation of the result.
       type: str
       returned: always
       sample: 3 packages.

@@ -11,8 +11,11 @@ module: schedule
 short_description: Manage patch schedules
 version_added: 0.2.0
 description:
-  - A schedule starts a rollout or a node maintenance each time its window opens, and at once if O(window) is open.
-  - The task describes the whole schedule; an option that is left out returns to its default, except O(paused).
+  - A schedule starts a rollout or a node maintenance each time its maintenance window opens. If the window is already
+    open, the first run starts at once.
+  - With O(time), the safeguards of O(careful) are enabled by default. With O(window), the schedule takes no snapshot
+    unless you set O(careful=true) or O(protect).
+  - The options describe the whole schedule. An omitted option is reset to its default, except O(paused).
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -27,7 +30,7 @@ options:
     type: str
     required: true
   state:
-    description: Whether it exists.
+    description: Whether the schedule exists.
     type: str
     choices: [present, absent]
     default: present
@@ -35,16 +38,17 @@ options:
     description: A free-form description.
     type: str
   window:
-    description: The name or ID of its window. O(state=present) needs this or O(time).
+    description: The name or ID of the maintenance window. O(state=present) requires this option or O(time).
     type: str
   time:
     description:
-      - When it starts, as in Proxmox VE or cron, such as V(sat 02:00). The schedule then has a window of its own.
-      - Blackouts that were added to that window stay.
+      - The start time, written as in Proxmox VE or cron, such as V(sat 02:00). The schedule then has its own
+        maintenance window.
+      - Blackouts that were added to that window are kept.
     type: str
     version_added: 0.3.0
   time_zone:
-    description: The IANA zone of O(time); by default that of the nodes.
+    description: The IANA time zone of O(time). Defaults to the time zone of the nodes.
     type: str
     version_added: 0.3.0
   duration_seconds:
@@ -53,59 +57,70 @@ options:
     version_added: 0.3.0
   careful:
     description:
-      - Give the options that are left out the careful defaults. With O(time) it is true unless given.
-      - These are all guests, a canary, a snapshot or else a backup, the probe C(services), and a reboot if required.
+      - Enable the following safeguards, and select all guests unless O(select) is set. An option that you set
+        explicitly takes precedence. Defaults to V(true) with O(time).
+      - Each guest gets a snapshot, or a backup if no snapshot is possible. One canary is patched first, and the other
+        guests get the same versions.
+      - After the patch, services that use replaced files are restarted, the guest is rebooted if required, and the
+        health check V(services) runs. The health check is repeated 15 minutes after the last ring.
+      - A guest that fails the health check is rolled back. The faulty update is then found by bisection and held, and
+        the other updates are installed.
+      - A schedule with O(offline) or O(maintenance) has no canary, no bisection and no second health check.
     type: bool
     version_added: 0.3.0
   paused:
-    description: Pause or resume it; unchanged if omitted.
+    description: Pause or resume the schedule. If omitted, this state is not changed.
     type: bool
   paused_until:
-    description: Pause it until this time, in ISO 8601; UTC unless it has an offset. A past time changes nothing.
+    description: Pause the schedule until this time, in ISO 8601. The time is in UTC unless it has an offset. A time in
+      the past changes nothing.
     type: str
   offline:
-    description: Let agents open the window while they cannot reach the control plane.
+    description: Let agents run the schedule even while they cannot reach the control plane.
     type: bool
   maintenance:
-    description: Drain, patch and refill the selected nodes instead of a rollout; V({}) takes the defaults.
+    description: Patch the selected nodes instead of guests. Each node is drained and patched, and its guests are
+      migrated back. V({}) uses the defaults.
     type: dict
     suboptions:
       parallel:
         description: Concurrent migrations.
         type: int
       restart_containers:
-        description: Move containers by a restart.
+        description: Migrate containers in restart mode.
         type: bool
       with_local_disks:
         description: Copy disks on local storage.
         type: bool
       remove_snapshots:
         description:
-          - Remove the snapshot of a patch early where it keeps a working guest from moving.
-          - If omitted, a new careful schedule has it, and a stored one stays as it is.
+          - Remove the snapshot of an earlier patch before it expires, if the snapshot prevents the migration of a
+            healthy guest.
+          - Enabled by default in a new schedule with O(careful). If omitted, an existing schedule keeps its value.
         type: bool
         version_added: 0.7.0
       allow_downtime:
-        description: Let guests stay that cannot move.
+        description: Accept the downtime of guests that cannot be migrated.
         type: bool
       allow_quorum_loss:
-        description: Reboot one of two nodes, although the other has no quorum meanwhile. Refused with HA.
+        description: In a two-node cluster, reboot a node although the other node loses quorum during the reboot.
+          Refused with HA.
         type: bool
         version_added: 0.3.0
       ignore_services:
-        description: Let members of a service be down together.
+        description: Allow guests with the same service tag to be down at the same time.
         type: bool
       wait_seconds:
-        description: The time to wait for a gate.
+        description: Seconds to wait for a precondition of the next step, such as quorum.
         type: int
       migration_timeout_seconds:
-        description: The time to move the guests of a node.
+        description: Time limit in seconds for migrating the guests of a node.
         type: int
 """
 
 EXAMPLES = r"""
 ---
-- name: Patch all guests on Saturday night, with the careful defaults
+- name: Patch all guests on Saturday night, with snapshot and rollback
   nanny.ops.schedule:
     name: weekly
     time: sat 02:00
@@ -136,12 +151,12 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 schedule:
-  description: The stored schedule with its C(state), C(next) and C(last_run); none if there is none.
+  description: The stored schedule with its C(state), C(next) and C(last_run). Null if the schedule does not exist.
   type: dict
   returned: success
   sample: {"name": "web", "window": "saturday", "state": "active"}
 preview:
-  description: What its next run will do to which guests, in plain words; also in check mode.
+  description: A description of what the next run will do to which guests. Also returned in check mode.
   type: list
   elements: str
   returned: if O(state=present)
@@ -226,7 +241,10 @@ def _checked(module, plane, schedule, body, pause):
         module.warn("%s Assuming that an earlier task creates it." % error)
         return body, []
     if pause and not schedule and _is_open(plane, checked):
-        raise ControlPlaneError("Its window is open, so a new schedule would run before it is paused; create it later.")
+        raise ControlPlaneError(
+            "The maintenance window is open, so the new schedule would run before it is paused. "
+            "Create the schedule after the window closes."
+        )
     if not checked.get("maintenance"):
         warn_if_unprotected(module, checked["policy"])
     for warning in checked.get("warnings") or ():

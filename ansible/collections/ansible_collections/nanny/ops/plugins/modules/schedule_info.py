@@ -11,7 +11,7 @@ module: schedule_info
 short_description: List patch schedules
 version_added: 0.2.0
 description:
-  - Lists schedules by name, on request with their last runs.
+  - Lists schedules by name, optionally with their last runs.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -59,7 +59,8 @@ def work(module, plane):
         schedule.update(runs=plane.every("schedule runs", most=options["runs"], places={"schedule_id": schedule["id"]}))
     for schedule in schedules:
         if schedule.get("unprotected"):
-            module.warn("The schedule %s installs without a snapshot or backup; set 'careful'." % schedule["name"])
+            message = "The schedule %s installs updates without a snapshot or backup; set 'careful: true'."
+            module.warn(message % schedule["name"])
     return {"changed": False, "schedules": schedules}
 
 

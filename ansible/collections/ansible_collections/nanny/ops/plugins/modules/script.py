@@ -78,7 +78,7 @@ script:
   type: dict
   contains:
     id:
-      description: Its ID, as used in orders.
+      description: The ID, for the option C(script_id) of other modules.
       type: str
       returned: always
       sample: own-0123456789abcdef

@@ -22,7 +22,7 @@ options:
     description: Only tokens with this name.
     type: str
   condition:
-    description: Only tokens in this condition.
+    description: Only tokens with this status.
     type: str
     choices: [usable, used_up, expired, revoked]
 """

@@ -11,8 +11,8 @@ module: window
 short_description: Manage patch windows
 version_added: 0.2.0
 description:
-  - A window says when schedules and rollouts may change the fleet.
-  - The task describes the whole window; an option that is left out returns to its default.
+  - A maintenance window defines when schedules and rollouts may patch.
+  - The options describe the whole window. An omitted option is reset to its default.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -24,7 +24,7 @@ options:
     type: str
     required: true
   state:
-    description: Whether it exists.
+    description: Whether the window exists.
     type: str
     choices: [present, absent]
     default: present
@@ -32,7 +32,7 @@ options:
     description: A free-form description.
     type: str
   team:
-    description: The name or ID of the team; needed if the token is valid in several.
+    description: The name or ID of the team. Required if the token is valid in several teams.
     type: str
   cron:
     description: The start as five cron fields, a form such as V(@weekly), or as in Proxmox VE, V(sat 02:00).
@@ -48,7 +48,7 @@ options:
     type: dict
     suboptions: &calendar
       url:
-        description: Where the control plane fetches it; treated as a secret.
+        description: The URL from which the control plane fetches the calendar. Treated as a secret.
         type: str
       content:
         description: The file itself.
@@ -57,17 +57,17 @@ options:
         description: Only events with these words in their summary; for a blackout, a part of a word is enough.
         type: str
   duration_seconds:
-    description: How long it stays open; with O(calendar) by default as long as each event.
+    description: How long the window stays open. With O(calendar), the default is the duration of each event.
     type: int
   time_zone:
     description: An IANA time zone.
     type: str
     default: UTC
   jitter_seconds:
-    description: The longest delay of each start.
+    description: Maximum random delay of each start, in seconds.
     type: int
   blackouts:
-    description: Times in which it does not open.
+    description: Periods in which the window does not open.
     type: dict
     suboptions:
       dates:
@@ -111,7 +111,7 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 window:
-  description: The stored window with its C(current) and C(next) occurrence; none if there is none.
+  description: The stored window with its C(current) and C(next) occurrence. Null if the window does not exist.
   type: dict
   returned: success
   sample: {"name": "saturday", "cron": "0 2 * * sat", "current": null}

@@ -11,7 +11,7 @@ module: window_info
 short_description: List patch windows
 version_added: 0.2.0
 description:
-  - Lists windows by name, on request with their next occurrences.
+  - Lists windows by name, optionally with their next occurrences.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:

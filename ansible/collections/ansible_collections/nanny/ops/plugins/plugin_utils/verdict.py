@@ -22,7 +22,7 @@ REFUSED = {
     "lacks": ("unsupported", "The target lacks %s."),
     "interpreter": ("interpreter_missing", "The script needs %s, which the target does not have."),
     "folder": ("agent_error", "The script could not be copied to a private folder in /var/tmp: %s"),
-    "needed": ("blocked", "Its cluster may need it. %s"),
+    "needed": ("blocked", "The cluster may depend on this node. %s"),
     "root": ("refused", "Patches need root: connect as root, or use become."),
 }
 

@@ -1,5 +1,5 @@
 ---
-# Runs your tasks after a patch with any outcome, once per order.
+# Runs your tasks once after each patch, whatever its result.
 - name: Handle ended patches
   hosts: localhost
   sources:

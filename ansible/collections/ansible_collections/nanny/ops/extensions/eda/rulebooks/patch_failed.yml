@@ -1,5 +1,5 @@
 ---
-# A patch needs attention: your tasks send a notification, once per order.
+# A patch needs attention: your tasks send a notification, once per patch.
 - name: Handle failed patches
   hosts: localhost
   sources:

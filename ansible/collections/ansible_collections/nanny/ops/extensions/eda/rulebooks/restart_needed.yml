@@ -1,5 +1,5 @@
 ---
-# A host or guest needs a restart after an update: your tasks order it, once per event.
+# A host or guest needs a restart after an update: your tasks restart it, once per event.
 - name: Handle required restarts
   hosts: localhost
   sources:

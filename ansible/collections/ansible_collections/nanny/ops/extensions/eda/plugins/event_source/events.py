@@ -23,7 +23,7 @@ import aiohttp
 
 DOCUMENTATION = r"""
 ---
-short_description: Events about the fleet and its orders
+short_description: Events about the hosts, guests and tasks of nanny-ops
 description:
   - Follows the events of a control plane of nanny-ops, such as V(patch.ended), V(restart.needed) or V(node.offline).
   - Resumes after the last delivered event, whose number is stored in a file, so that a restarted source misses and
