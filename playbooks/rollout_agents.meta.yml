@@ -1,6 +1,6 @@
 ---
 argument_specs:
-  Bring agents to a version:
+  Install or upgrade agents:
     short_description: Install agents or change their version, a few nodes at a time
     options:
       rollout_release:
@@ -17,7 +17,7 @@ argument_specs:
         description: Debian package to roll back to.
       rollout_hosts:
         type: str
-        description: Hosts and groups. Defaults to those with an agent and the new hosts of the order.
+        description: Hosts and groups. Defaults to those with an agent and the new hosts of the run.
       rollout_batches:
         type: list
         elements: raw

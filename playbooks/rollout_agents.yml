@@ -7,7 +7,7 @@
 #     --extra-vars rollout_package_before=dist/nanny-agent_PREVIOUS-VERSION_amd64.deb
 #
 # A release stored on the control plane works too, by its ID: rollout_release and rollout_release_before.
-- name: Bring agents to a version
+- name: Install or upgrade agents
   hosts:
     - >-
       {{ rollout_hosts | default('agents:new' if 'agents' in groups or 'new' in groups
@@ -54,6 +54,6 @@
           ansible.builtin.fail:
             msg: "The new version on {{ inventory_hostname }} did not report; {{ rollout_end }}."
           vars:
-            rollout_again: it has the earlier one again
-            rollout_nothing: no earlier one was given to go back to
+            rollout_again: the previous version was restored
+            rollout_nothing: no previous version was given for a rollback
             rollout_end: "{{ rollout_again if rollout_before else rollout_nothing }}"

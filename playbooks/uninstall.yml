@@ -2,7 +2,7 @@
 # Removes the agent from nodes, with its settings and identity, and revokes it.
 #
 #   ansible-playbook playbooks/uninstall.yml --inventory nodes.yml --limit pve3
-- name: Take the agent away
+- name: Remove the agent
   hosts:
     - "{{ uninstall_hosts | default('all') }}"
     - "&all" # excludes the implicit localhost, which a pattern may name

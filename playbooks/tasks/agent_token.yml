@@ -55,9 +55,9 @@
       delegate_to: localhost
       become: false
 
-    - name: Report that the old one is in use
+    - name: Report that the old token is in use
       ansible.builtin.fail:
-        msg: "The agent of {{ inventory_hostname }} did not report with its new token; it has the old one again."
+        msg: "The agent of {{ inventory_hostname }} did not report with its new token; the old token was restored."
 
 - name: Revoke the earlier tokens
   nanny.ops.token:

@@ -52,4 +52,5 @@
 
     - name: Report the failure
       ansible.builtin.fail:
-        msg: "The agent of {{ inventory_hostname }} did not report with its new credential; it has the old one again."
+        msg: >-
+          The agent of {{ inventory_hostname }} did not report with its new credential; the old credential was restored.

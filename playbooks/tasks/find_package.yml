@@ -1,7 +1,7 @@
 # A copy of ansible/collections/ansible_collections/nanny/ops/playbooks/tasks/find_package.yml; see ./run docs.
 ---
 # Sets the variable that site_variable names to the controller's file that matches site_pattern.
-- name: Look beside the inventory, and then where a clone builds
+- name: Search the inventory's directory, and then dist
   vars:
     site_folders: "{{ [inventory_dir, 'dist' | realpath] | select }}"
     site_matches: >-

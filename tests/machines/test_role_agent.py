@@ -164,7 +164,7 @@ def rollout_reverts_an_agent_version_that_never_reports(site: Site, tmp_path: Pa
     }
     ended = site.controller.run(ROOT / "playbooks/rollout_agents.yml", site.variables | given)
     assert ended.exit_code != 0
-    assert any("it has the earlier one again" in one for one in ended.failures()), ended.failures()
+    assert any("the previous version was restored" in one for one in ended.failures()), ended.failures()
     assert site.machine.must("nanny-agent", "--version").strip() == f"nanny-agent {OLD}"
     assert passed(site.role()).changed(site.machine.hostname) == []
 

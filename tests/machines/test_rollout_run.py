@@ -241,7 +241,7 @@ def static_token_is_rotated_and_restored_if_the_new_one_fails(site: Site, tmp_pa
     assert ended(site.boss, order(site.boss, "rotate_tokens", check=True, **asked))["outcome"] == "ok"
     failed = ended(site.boss, order(site.boss, "rotate_tokens", **asked))
     assert failed["outcome"] == "play_failed"
-    assert any("it has the old one again" in one.get("message", "") for one in site.events(failed)), failed
+    assert any("was restored" in one.get("message", "") for one in site.events(failed)), failed
     assert site.machine.must("cat", CREDENTIAL) == given
     assert [one["id"] for one in usable(site, agent)] == [second["id"]]
     site.machine.must("systemctl", "is-active", "nanny-agent")
@@ -268,7 +268,7 @@ def order_module_reboots_the_node_and_verifies_a_new_boot_id(site: Site, tmp_pat
 
     told = ansible.play([module("ordered", **mine, wait_timeout=1)])
     assert told["ordered"].how == "failed"
-    assert "It continues; nanny.ops.order_info shows" in told["ordered"].result["msg"]
+    assert "The task continues; nanny.ops.order_info shows" in told["ordered"].result["msg"]
     site.machine.await_boot(after=pid)
     order_id = told["ordered"].result["operation"]["id"]
     first = done(site.boss, order_id)

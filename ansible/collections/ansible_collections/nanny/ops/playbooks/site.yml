@@ -1,10 +1,10 @@
 ---
-# A control plane, agents that trust it, and their schedules, in one run; a second one changes nothing.
+# Installs a control plane and its agents, and creates the schedules. A second run changes nothing.
 #
 #   ansible-playbook nanny.ops.site --inventory site.inventory.yml
 #
-# The inventory has one host in the group control_plane, and those that get an agent in the group nodes. Those of them
-# that are in the group proxmox, too, get access to their cluster by nanny.ops.proxmox_access.
+# The inventory has one host in the group control_plane, and the hosts that get an agent in the group nodes. Nodes that
+# are also in the group proxmox get Proxmox VE API tokens from the role nanny.ops.proxmox_access.
 # The control plane's host may have the lists site_notifications, site_exclusions, site_holds and site_schedules. Each
 # item has the options of the module nanny.ops.notification, guest_exclusion, hold or schedule.
 - name: Inventory
@@ -103,7 +103,7 @@
       {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem')
          if site_plane.control_plane_ca_certificate else '' }}
   tasks:
-    - name: Revoke what was created for this run
+    - name: Revoke the temporary token
       ansible.builtin.include_role:
         name: nanny.ops.control_plane
         tasks_from: token_end
@@ -125,7 +125,7 @@
     control_plane_token_scopes: [read, patch, admin]
     control_plane_token_is_change: false
   tasks:
-    - name: End if the inventory has none
+    - name: End the play if the inventory defines none of these
       ansible.builtin.meta: end_host
       when: site_items | length == 0
 
@@ -138,12 +138,12 @@
       vars:
         site_has_token: "{{ not ansible_check_mode or query('env', 'NANNY_TOKEN', 'NANNY_OPS_TOKEN') is any }}"
       block:
-        - name: Say what check mode leaves out
+        - name: Report what check mode skips
           ansible.builtin.debug:
             msg: Check mode creates no token. Set NANNY_TOKEN to compare notifications, exclusions, holds and schedules.
           when: not site_has_token
 
-        - name: Set what the inventory lists
+        - name: Apply the settings from the inventory
           ansible.builtin.include_tasks: tasks/set_up.yml
           when: site_has_token
       always:

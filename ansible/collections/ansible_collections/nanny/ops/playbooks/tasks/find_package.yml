@@ -1,6 +1,6 @@
 ---
 # Sets the variable that site_variable names to the controller's file that matches site_pattern.
-- name: Look beside the inventory, and then where a clone builds
+- name: Search the inventory's directory, and then dist
   vars:
     site_folders: "{{ [inventory_dir, 'dist' | realpath] | select }}"
     site_matches: >-

@@ -32,18 +32,18 @@
   failed_when: false # the next task reports it; the agent can still be removed
   check_mode: false
 
-- name: Say that the pins are unknown
+- name: Warn that the apt pins are unknown
   ansible.builtin.debug:
     msg: >-
       The record of pins could not be read ({{ agent_pins.stderr or agent_pins.msg }}). Look for
       /etc/apt/preferences.d/00-nanny-ops-downgrades on this node and in its guests.
   when: agent_pins.rc not in [0, 1]
 
-- name: Name the pins that stay
+- name: List the apt pins that remain
   ansible.builtin.debug:
     msg: >-
-      These versions stay pinned away; newer ones come in. To let them in too, delete
-      /etc/apt/preferences.d/00-nanny-ops-downgrades there:
+      Apt pins still block the following package versions; newer versions are not blocked. To remove the pins, delete
+      /etc/apt/preferences.d/00-nanny-ops-downgrades on each of these machines:
       {{ agent_pins.stdout_lines | map('basename') | map('replace', '.txt:', ': ') | join('; ') }}
   when: agent_pins.stdout != ""
 

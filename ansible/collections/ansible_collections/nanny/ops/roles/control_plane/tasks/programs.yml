@@ -19,7 +19,7 @@
 - name: Install
   when: control_plane_verified.rc | default(1) != 0
   block:
-    - name: Make a backup before the version changes
+    - name: Create a backup before the version changes
       when:
         - control_plane_current.stat.exists
         - control_plane_current.stat.lnk_source | default("") | basename != control_plane_version
@@ -29,12 +29,12 @@
             name: nanny-ops-backup.service
             state: started
       rescue:
-        - name: Read how the backup has ended
+        - name: Read the result of the backup
           ansible.builtin.systemd_service:
             name: nanny-ops-backup.service
           register: control_plane_backup_unit
 
-        - name: Go on only if the database is empty
+        - name: Continue only if the database is empty
           ansible.builtin.assert:
             that: control_plane_backup_unit.status.ExecMainStatus | default("") == "4"
             fail_msg: The backup failed, so nothing was upgraded. 'journalctl -u nanny-ops-backup' says why.

@@ -6,10 +6,11 @@ argument_specs:
     author:
       - The authors of nanny-ops
     description:
-      - Runs the patch scripts of nanny-ops over SSH, or in containers over C(community.proxmox.proxmox_pct_remote), by
-        the module M(nanny.ops.patch). No control plane takes part, and targets need no Python.
-      - Sets the fact C(patch_order) to the result, in the format of an order of the control plane, also on failure.
-        C(patch_order | nanny.ops.package_changes) reports the packages.
+      - Installs pending package updates with the module M(nanny.ops.patch), over SSH, or in containers over
+        C(community.proxmox.proxmox_pct_remote). The role needs no control plane, and the targets need no Python.
+      - The role takes no snapshot or backup, so a failed patch cannot be rolled back.
+      - Sets the fact C(patch_order) to the result, also after a failure. C(patch_order | nanny.ops.package_changes)
+        lists the changed packages.
     options:
       patch_mode:
         description: Whether to apply updates, or only report what would change. Check mode only reports.
@@ -26,12 +27,12 @@ argument_specs:
         elements: str
         default: []
       patch_exclude:
-        description: Packages to leave unchanged.
+        description: Packages to skip.
         type: list
         elements: str
         default: []
       patch_holds:
-        description: Packages to hold back, each with a reason for the report.
+        description: Packages to skip, each with a reason for the report.
         type: list
         elements: dict
         default: []
@@ -41,7 +42,7 @@ argument_specs:
             type: str
             required: true
           reason:
-            description: Why it is held back.
+            description: Why the package is held.
             type: str
             default: ""
       patch_dist_upgrade:
@@ -53,13 +54,15 @@ argument_specs:
         type: bool
         default: false
       patch_conffiles:
-        description: Whether to keep modified configuration files, or to hold back packages that would prompt about
-          them.
+        description:
+          - What to do with a configuration file that was modified locally.
+          - V(keep) installs the update and keeps the modified file.
+          - V(hold-back) skips each update that would prompt about such a file.
         type: str
         choices: [keep, hold-back]
         default: keep
       patch_repair:
-        description: Repair an interrupted transaction.
+        description: Repair an interrupted transaction of the package manager.
         type: bool
         default: false
       patch_lock_timeout_seconds:
@@ -67,7 +70,8 @@ argument_specs:
         type: int
         default: 300
       patch_timeout_seconds:
-        description: Time limit of the script in seconds. After that it is killed with all its children.
+        description: Time limit of the script in seconds. After this time, the script and its child processes are
+          killed.
         type: int
         default: 3600
       patch_script:
@@ -78,7 +82,7 @@ argument_specs:
         type: str
         default: ""
       patch_accept:
-        description: Outcomes besides V(ok) and V(nothing_to_do) that do not fail a host, such as V(partial).
+        description: Results besides V(ok) and V(nothing_to_do) that count as success, such as V(partial).
         type: list
         elements: str
         default: []

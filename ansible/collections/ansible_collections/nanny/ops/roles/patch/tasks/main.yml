@@ -34,7 +34,7 @@
           mode: "{{ patch_mode }}"
           status: failed
           outcome: unknown
-          reason: "{{ patch_result.msg | default('Nothing is known of it.') }}"
+          reason: "{{ patch_result.msg | default('The result of the patch is unknown.') }}"
           package_list: null
           report: null
 

@@ -31,14 +31,14 @@ argument_specs:
           - V(guest_agents) does the same, but on Proxmox VE 8 with C(VM.Monitor), which also runs commands.
           - V(backup_age) reads the newest backup of each guest, with C(VM.Backup) and C(Datastore.AllocateSpace), which
             also delete backups.
-          - The last two are for older agents, whose helper does not read these things.
+          - Only older agents need V(guest_agents) and V(backup_age). The helper of newer agents reads this data.
         type: list
         elements: str
         choices: [backup_age, guest_agents, guest_agents_audit, updates]
         default: []
       proxmox_access_jobs:
         description:
-          - The permissions of jobs. If empty, no token is created for them.
+          - The permissions of the job token, which the agent uses to change guests. If empty, no job token is created.
           - V(snapshots) creates, removes and rolls back to snapshots, with C(VM.Snapshot).
           - V(backups) creates backups, with C(VM.Backup) and C(Datastore.AllocateSpace).
           - V(power) starts, stops and reboots guests, also after a rollback, with C(VM.PowerMgmt).
