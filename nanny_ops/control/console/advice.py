@@ -67,14 +67,14 @@ COUNTERPARTS = (
     Counterpart("notification retry {}", "Send again…", "notifications/{}", "admin", "under Notifications"),
     Counterpart("notification test {}", "Send a test…", "notifications/{}", "admin", "under Notifications"),
     Counterpart(
-        r"patch downgrade (\d+|guest-[0-9a-f-]+) --search(?: --ignore-exclusion)?",
+        "patch downgrade {} --search(?: --ignore-exclusion)?",
         "Search for the cause…",
         _GUEST + "search",
         "operator",
         "under “Downgrade” on the guest's page",
     ),
     Counterpart(
-        r"patch downgrade (\d+|guest-[0-9a-f-]+)(?: [\w.+-]+)*",
+        r"patch downgrade {}(?: [\w.+-]+)*",
         "Downgrade…",
         _GUEST + "downgrade",
         "operator",
