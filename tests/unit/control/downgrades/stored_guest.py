@@ -20,6 +20,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.failure import failure_history, recent_updates, regressions
+from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.feature import DOWNGRADE
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
@@ -65,6 +66,7 @@ class Guest:
         monkeypatch.setattr(hold, "patterns_by_target", lambda *_: {("pve1", "lxc:100"): self.holds})
         monkeypatch.setattr(regressions, "open_at", lambda *_: [])
         monkeypatch.setattr(order_store, "last_of_kind", lambda *_: [])
+        monkeypatch.setattr(offered_store, "first_seen", lambda *_: {"app": {"3": NOW}})
         monkeypatch.setattr(fixes, "reopened", lambda *_: [])
         monkeypatch.setattr(order_service, "draft", self._draft)
 

@@ -37,4 +37,4 @@ def test_the_suspect_is_downgraded_before_the_rollout_ends(node: Node, is_allowe
     else:
         pytest.fail(node.http.get(f"/api/rollouts/{key}").text)
     assert node.has == {"acl": 2, "nginx": 1 if is_allowed else 2, "openssl": 2}
-    assert (node.story().summary == "It needs no repair since a downgrade.") is is_allowed
+    assert (node.story().summary == "Working again since the downgrade.") is is_allowed

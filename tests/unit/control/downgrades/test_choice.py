@@ -93,7 +93,7 @@ def test_only_an_open_downgrade_of_the_same_guest_refuses_another(guest: Guest) 
         guest.add_downgrade(Progress(), place=place)
         assert guest.prepare("app").progress.waiting == ["app"]
     guest.add_downgrade(Progress())
-    with pytest.raises(Conflict, match="has not ended"):
+    with pytest.raises(Conflict, match="is still running"):
         guest.prepare("app")
 
 

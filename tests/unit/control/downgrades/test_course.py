@@ -18,6 +18,8 @@ from nanny_ops.control.notifications import event_text
 from nanny_ops.control.patching import announcement
 from nanny_ops.control.patching.failure import held_suspects
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.downgrades import site
 from tests.unit.control.downgrades.site import Node
 
@@ -37,17 +39,17 @@ def messages(node: Node, kind: str) -> list[event_text.Text]:
 def test_the_command_of_the_mail_ends_the_symptom_by_a_careful_patch(node: Node) -> None:
     node.monday("nginx")
     (mail,) = messages(node, "regression.found")
-    assert "run 'nanny-ops patch downgrade 100 nginx'" in " ".join(mail.lines)
+    assert "run 'nanny-ops patch downgrade web1 nginx'" in " ".join(mail.lines)
     run = node.downgrade("nginx")
     assert (run["outcome"], run["symptom"], run["changed"]) == ("ok", "ended", True)
     patch, check = node.records
     assert (patch["protect"], patch["rollback"], patch["restart_services"]) == ("prefer-snapshot", "auto", True)
     assert check["regression_check"]["alone"]
     assert node.story().lines()[:2] == [
-        "The symptom has ended after a downgrade.",
-        "A downgrade has taken back nginx 2.",
+        "Status: a downgrade fixed the failure",
+        "Cause: nginx 2 (downgraded by an admin)",
     ]
-    assert messages(node, "downgrade.ended")[0].title == "web1: nginx downgraded; the symptom has ended"
+    assert messages(node, "downgrade.ended")[0].title == "web1: nginx downgraded; the failure is fixed"
     assert messages(node, "patch.ended")[2].title.partition(": ")[2].startswith("downgrade")
 
 
@@ -72,7 +74,7 @@ def test_the_announcement_of_a_downgraded_fix_says_that_it_is_held(node: Node) -
     node.check()
     node.write(lambda tx: announcement.announce(tx, DEFAULT, node.now))
     (mail,) = messages(node, "security.waiting")
-    assert mail.lines[-1] == "Held back on web1, also in the next run: libssl3 2, openssl 2"
+    assert mail.lines[-1] == "Held on web1, so the next run skips: libssl3 2, openssl 2"
 
 
 def test_a_refused_downgrade_is_no_failed_patch_in_the_history(node: Node) -> None:
@@ -93,16 +95,16 @@ def test_the_wrong_package_fails_and_the_story_offers_the_search(node: Node) -> 
     node.monday("openssl")
     run = node.downgrade("nginx")
     assert (run["outcome"], run["symptom"]) == ("unhealthy", "stays")
-    assert node.story().summary == "The downgrade of nginx has not ended the fault."
-    assert node.story().way_back == "nanny-ops patch downgrade 100 --search"
+    assert node.story().summary == "The downgrade of nginx did not fix the failure."
+    assert node.story().way_back == "nanny-ops patch downgrade web1 --search"
 
 
 def test_a_successful_search_names_an_earlier_downgrade_that_is_still_in_place(node: Node) -> None:
     node.monday("nginx")
     node.downgrade("openssl")
     reason = node.downgrade(search=True)["reason"]
-    assert "The earlier downgrade of openssl is still in place." in reason
-    assert "--include-held libssl3,openssl' installs the security fix again." in reason
+    assert "the earlier downgrade of openssl is still in place" in reason
+    assert "reinstall the update with 'nanny-ops patch web1 --only libssl3,openssl --include-held" in reason
     assert "earlier downgrade of nginx" not in reason
 
 
@@ -110,7 +112,7 @@ def test_a_moment_without_a_crash_is_no_proof_of_its_end(node: Node) -> None:
     node.signal = "process"
     node.monday("nginx")
     assert node.downgrade("nginx")["symptom"] == "unknown"
-    assert node.story().summary == "No crash was seen since a downgrade."
+    assert node.story().summary == "No crash was seen since the downgrade."
 
 
 @pytest.mark.parametrize("signal", ["request", "page"])
@@ -119,7 +121,7 @@ def test_failures_from_before_a_downgrade_say_nothing_about_it(node: Node, signa
     node.monday("nginx")
     run = node.downgrade("nginx")
     assert (run["outcome"], run["symptom"]) == ("ok", "unknown")
-    assert "is not known yet" in node.story().summary
+    assert "is not verified as a fix yet" in node.story().summary
     assert not node.story().way_back
 
 
@@ -134,7 +136,7 @@ def test_a_symptom_that_outlasts_a_downgrade_is_told_once_more(node: Node, is_in
     node.check()
     told = [*messages(node, "regression.found"), *messages(node, "failure.found")]
     assert len(told) == count
-    assert is_in_result or "The downgrade of nginx has not ended the fault" in str(told[-1])
+    assert is_in_result or "the downgrade of nginx did not fix the failure" in str(told[-1])
 
 
 @pytest.mark.safeguard
@@ -150,10 +152,10 @@ def test_a_rolled_back_downgrade_leaves_no_hold_and_no_pending_older_version(nod
 def test_a_guest_that_needs_repair_gets_its_downgrade_and_is_seen_repaired(node: Node) -> None:
     node.breaks_at_night = True
     node.monday("nginx")
-    assert node.story().next_step.startswith("To take the update of nginx back and keep all data, run")
+    assert node.story().next_step.startswith("To downgrade nginx and keep all data, run")
     assert node.downgrade("nginx")["symptom"] == "ended"
     assert node.records[0]["restart_also"] == ["nginx.service"]
-    assert node.story().summary == "It needs no repair since a downgrade."
+    assert node.story().summary == "Working again since the downgrade."
 
 
 @pytest.mark.safeguard
@@ -161,7 +163,7 @@ def test_a_guest_that_needs_repair_gets_its_downgrade_and_is_seen_repaired(node:
 def test_a_cancelled_downgrade_finishes_only_a_running_step(node: Node, has_begun: bool) -> None:
     node.monday("nginx")
     key = node.place("nginx").json()["id"]
-    assert "has not ended" in node.place("acl").text
+    assert "is still running" in node.place("acl").text
     (record,) = node.advance()
     if has_begun:
         node.begin(record)
@@ -225,7 +227,7 @@ def test_without_a_cause_the_list_marks_no_update_and_offers_the_search(node: No
     node.why = "unit"
     node.monday("openssl")
     listed = node.plan()
-    assert listed["way_back"] == "nanny-ops patch downgrade 100 --search"
+    assert listed["way_back"] == "nanny-ops patch downgrade web1 --search"
     assert not any(one["is_suspect"] or one["is_likely"] for one in listed["updates"])
     assert node.downgrade(search=True)["faulty"] == ["openssl"]
     assert (len(messages(node, "failure.found")), messages(node, "regression.found")) == (1, [])
@@ -237,16 +239,18 @@ def test_a_guess_about_a_broken_guest_is_offered_as_a_search(node: Node, monkeyp
     monkeypatch.setattr(site, "_broken", lambda _: broken)
     node.breaks_at_night = True
     node.monday("openssl")
-    assert node.story().cause == "It is one of these: nginx 2, libssl3 2."
-    assert node.story().way_back == "nanny-ops patch downgrade 100 --search"
+    assert node.story().cause == "Cause: not found yet; candidates: nginx 2, libssl3 2."
+    assert node.story().way_back == "nanny-ops patch downgrade web1 --search"
     text = " ".join(messages(node, "patch.ended")[0].lines)
-    assert node.story().cause in text
-    assert "Suspect:" not in text
+    assert "not found yet; candidates: nginx 2, libssl3 2" in text
+    assert text.count("Cause:") == 1
 
 
-@pytest.mark.parametrize(("outcome", "is_said"), [(Outcome.CANCELLED, True), (Outcome.REFUSED, False)])
+@pytest.mark.parametrize(("outcome", "is_said"), [(Outcome.CANCELLED, True), (Outcome.ROLLED_BACK, False)])
 def test_the_outcome_decides_whether_a_summary_says_that_nothing_has_changed(outcome: Outcome, is_said: bool) -> None:
-    assert ("No package was changed." in ending.summary(Progress(), outcome, "It has ended.")) == is_said
+    assert (
+        "no package was changed" in ending.complete(None, Progress(), outcome, ResultRecord()).values("note")
+    ) == is_said
 
 
 @pytest.mark.parametrize(
@@ -254,13 +258,22 @@ def test_the_outcome_decides_whether_a_summary_says_that_nothing_has_changed(out
     [("nginx", "ended", "; the failure is fixed"), ("openssl", "stays", ", but the failure continues")],
 )
 def test_a_later_check_updates_a_result_that_was_not_verified(
-    node: Node, faulty: str, symptom: str, headline: str
+    node: Node, monkeypatch: pytest.MonkeyPatch, faulty: str, symptom: str, headline: str
 ) -> None:
     node.signal, node.has_clients = "request", False
     node.monday(faulty)
     path = f"/api/downgrades/{node.downgrade('nginx')['id']}"
     node.check()
     assert node.http.get(path).json()["record"]["headline"] == "nginx downgraded; fix not verified yet"
+    look = node._look
+
+    def with_dated_success(record: site.Record) -> site.Record:
+        report = look(record)
+        for one in report["regression_check"]["regressions"]:
+            one["worked_at"] = stamp(node.now) if one["state"] == "ended" else ""
+        return report
+
+    monkeypatch.setattr(node, "_look", with_dated_success)
     node.has_clients = True
     node.check()
     run = node.http.get(path).json()

@@ -1,5 +1,6 @@
 """A downgrade whose service still runs the newer version clears no update, and says how to go on."""
 
+import re
 from dataclasses import dataclass
 from datetime import timedelta
 
@@ -12,7 +13,7 @@ from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.downgrades.site import Node, Record
 from tests.unit.control.downgrades.test_course import messages
 
-RESTART = "'nanny-ops order run restart --guest 100 --set unit=docker.service --watch'"
+RESTART = "'nanny-ops order run restart --guest web1 --set unit=docker.service --watch'"
 
 
 @dataclass
@@ -59,27 +60,29 @@ def test_result_mail_and_story_name_the_service_and_its_restart(sparing: Sparing
     sparing.monday("nginx")
     run = sparing.downgrade("nginx")
     assert (run["outcome"], run["symptom"]) == ("partial", "unknown")
-    assert f"docker.service still runs the newer version. Run {RESTART}; that may stop all containers" in run["reason"]
+    assert "docker.service still runs the newer version" in run["reason"]
+    assert f"run {RESTART}; the restart may stop all containers" in run["reason"]
     assert messages(sparing, "downgrade.ended")[0].title == "web1: nginx downgraded; not yet in effect"
     sparing.check()
     story = sparing.story()
     assert story.summary == "The downgrade of nginx is not yet in effect: docker.service still runs the newer version."
     assert story.next_step.startswith(f"Run {RESTART}")
-    assert "The cause is nginx" in story.cause
-    assert f"{story.summary} {story.next_step}" in sparing.http.get("/api/overview").text
+    assert "Cause: nginx 2" in story.cause
+    assert all(text in sparing.http.get("/api/overview").text for text in ("is not yet in effect", RESTART))
     assert len(messages(sparing, "regression.found")) == 1
     assert sparing.downgrade("nginx")["symptom"] == "unknown"
     sparing.restart()
     sparing.check()
-    assert sparing.story().summary == "The symptom has ended after a downgrade."
+    assert sparing.story().summary == "A downgrade fixed the failure."
 
 
 def test_a_search_does_not_clear_an_update_whose_newer_version_kept_running(sparing: Sparing) -> None:
     sparing.monday("nginx")
     run = sparing.downgrade(search=True)
     assert (run["outcome"], sorted(run["cleared"]), sparing.has["nginx"]) == ("unknown", ["acl", "openssl"], 2)
-    assert "could not test nginx: it does not restart docker.service" in run["reason"]
-    assert "'nanny-ops patch downgrade 100 nginx'" in run["reason"]
+    assert "could not test nginx" in run["reason"]
+    assert "docker.service kept running the newer version" in run["reason"]
+    assert "'nanny-ops patch downgrade web1 nginx'" in run["reason"]
 
 
 def test_a_service_that_is_not_restarted_does_not_hinder_the_search_for_another_update(sparing: Sparing) -> None:
@@ -94,8 +97,10 @@ def test_failures_before_the_restart_say_nothing_about_the_downgrade(sparing: Sp
     sparing.failed_at = stamp(sparing.now)
     sparing.restart()
     sparing.check()
-    assert "The cause is nginx" in sparing.story().cause
-    assert sparing.story().next_step == "Use the function that failed once, then run 'nanny-ops patch 100 --dry-run'."
+    assert "Cause: nginx 2" in sparing.story().cause
+    assert sparing.story().next_step == (
+        "Repeat the failed request or job once, and then run 'nanny-ops patch web1 --dry-run'."
+    )
 
 
 def test_the_base_system_is_named_but_not_waited_for(sparing: Sparing) -> None:
@@ -103,20 +108,21 @@ def test_the_base_system_is_named_but_not_waited_for(sparing: Sparing) -> None:
     sparing.monday("openssl")
     run = sparing.downgrade("nginx")
     assert run["symptom"] == "stays"
-    assert "'nanny-ops reboot 100', dbus.service still runs the newer version." in run["reason"]
+    assert "dbus.service still runs the newer version until a restart" in run["reason"]
+    assert "'nanny-ops reboot web1'" in run["reason"]
 
 
 @pytest.mark.parametrize("name", ["lxcfs.service", "dbus.service", "dockerd", "a' 'nanny-ops reboot 1.service"])
 def test_a_service_that_no_order_can_restart_gets_a_reboot(name: str) -> None:
     step = downgrade_effect.restart_step([StaleService(name=name, why="protected")], "lxc:100", "100")
-    assert step == "Run 'nanny-ops reboot 100'; the guest is down meanwhile."
+    assert step == "run 'nanny-ops reboot 100'; the guest is down during the reboot"
 
 
 def test_a_downgrade_that_has_not_helped_offers_its_security_fix(node: Node) -> None:
     node.monday("nginx")
     run = node.downgrade("openssl")
-    for text in (run["reason"], messages(node, "downgrade.ended")[0].lines[0], node.story().next_step):
-        assert "A security fix of openssl is missing now." in text
+    for text in (run["reason"], " ".join(messages(node, "downgrade.ended")[0].lines), node.story().next_step):
+        assert re.search("security update (of )?openssl", text)
         assert "--include-held libssl3,openssl" in text
 
 

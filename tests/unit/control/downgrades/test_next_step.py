@@ -6,13 +6,14 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.downgrades import symptoms
+from nanny_ops.control.downgrades import facts, symptoms
 from nanny_ops.control.downgrades.kind import KIND
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import confirmation, failure_history, repair_check
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.downgrades.stored_guest import APP, TLS, Guest
 from tests.unit.protocol.test_downgrade import NOW
@@ -37,6 +38,7 @@ def _writes(guest: Guest, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(repair_check, "with_probes", lambda _tx, _own, spec, _agent: spec)
     monkeypatch.setattr(repair_check, "record", lambda *_: False)
     monkeypatch.setattr(confirmation, "confirm", lambda *_: None)
+    monkeypatch.setattr(facts, "of_failed_patch", lambda *_: ResultRecord())
     monkeypatch.setattr(lifecycle, "log_audit", lambda *_: None)
     monkeypatch.setattr(wakeup_store, "add", lambda *_: None)
     monkeypatch.setattr(parent, "emit", lambda *_, **__: None)

@@ -124,7 +124,7 @@ def test_a_vendors_release_asks_for_a_new_backup_and_the_admins_exceptions_stay(
 
 def test_the_command_names_the_fix_first_and_changes_nothing_unasked(node: Node, command: Command) -> None:
     node.monday("openssl")
-    assert "nanny-ops patch downgrade 100 nginx" in command("web1").stdout
+    assert "nanny-ops patch downgrade web1 nginx" in command("web1").stdout
     declined = command("web1 libssl3", "n\n")
     assert declined.output.startswith("The downgrade of openssl removes a security update.\nlibssl3: 2 -> 1")
     assert (declined.exit_code, command("web1 libssl3 --dry-run").exit_code) == (1, 0)
@@ -141,11 +141,11 @@ def test_the_exit_code_tells_the_result(node: Node, command: Command, package: s
     assert f"Downgrading {package}." in result.stderr
 
 
-def test_the_result_has_a_line_for_each_sentence_and_does_not_repeat_the_plan(node: Node, command: Command) -> None:
+def test_the_result_is_a_record_on_stdout_and_the_plan_is_on_stderr(node: Node, command: Command) -> None:
     node.monday("nginx")
     result = command("web1 nginx --yes")
-    assert result.stdout.splitlines()[-2:] == ["web1: Downgraded nginx to 1.", "The symptom has ended."]
-    assert "is held back" in result.stderr
+    assert "web1: nginx downgraded; the failure is fixed\n  Status: " in result.stdout
+    assert ["The removed version is held" in text for text in (result.stdout, result.stderr)] == [False, True]
 
 
 def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestClient) -> None:
@@ -161,10 +161,10 @@ def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestCli
     first, second = (submit(console, page, page, packages="openssl", key="k").url for _ in range(2))
     assert first == second
     node.work()
-    assert "The symptom has ended." in console.get(first).text
+    assert "the failure is fixed" in console.get(first).text
     overview = console.get("/console").text
-    assert "A downgrade has taken back" in overview
-    assert "the rollback" not in overview
+    assert "after a downgrade" in overview
+    assert "after a rollback" not in overview
     assert "Downgrade request" in console.get("/console/orders").text
 
 
@@ -181,7 +181,7 @@ def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> N
     node.patch()
     (snapshot,) = node.http.get("/api/snapshots").json()["items"]
     preview = node.http.get(f"/api/snapshots/{snapshot['id']}/rollback").json()
-    assert "keep all data, run 'nanny-ops patch downgrade 100'" in preview["warnings"][0]
+    assert "keep all data, run 'nanny-ops patch downgrade web1'" in preview["warnings"][0]
 
 
 @pytest.mark.parametrize(

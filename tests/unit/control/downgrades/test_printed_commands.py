@@ -115,13 +115,13 @@ def wrongly_likely(admin: Admin) -> None:
 def several(admin: Admin) -> None:
     admin.node.why = "unit"
     admin.node.monday("openssl")
-    assert [words for words, _ in COMMAND.findall(admin.read(STORY))] == ["patch downgrade 100 --search"]
+    assert [words for words, _ in COMMAND.findall(admin.read(STORY))] == ["patch downgrade web1 --search"]
 
 
 def vendor(admin: Admin) -> None:
     admin.node.replaced = {}
     likely(admin)
-    assert "may damage that data" in admin.read(REGRESSION)
+    assert "may damage migrated data" in admin.read(REGRESSION)
 
 
 def vendor_among_several(admin: Admin, why: str = "unit", guilty: str = "nginx") -> None:
@@ -131,13 +131,13 @@ def vendor_among_several(admin: Admin, why: str = "unit", guilty: str = "nginx")
     update = node.recent["nginx"]
     node.recent["nginx"] = replace(update, packages=[replace(one, from_distribution=False) for one in update.packages])
     node.check()
-    assert ("may damage that data" in admin.read(FAILURE)) == (why == "unit")
+    assert ("may damage migrated data" in admin.read(FAILURE)) == (why == "unit")
 
 
 def vendor_of_another_program(admin: Admin) -> None:
     vendor_among_several(admin, "library", "openssl")
     for text in (admin.read(FAILURE), typed("patch downgrade web1 --search --dry-run").output):
-        assert "The search leaves out nginx (may have migrated data)." in text
+        assert "search skips nginx (may have migrated data)" in text
 
 
 def only_vendors(admin: Admin) -> None:
@@ -149,7 +149,7 @@ def held_suspect(admin: Admin) -> None:
     admin.node.why = "unit"
     admin.node.monday("nginx")
     typed("hold add libssl* --guest web1 --reason certified")
-    assert "The search leaves out openssl (has a hold)." in admin.read(STORY)
+    assert "search skips openssl (has a hold)" in admin.read(STORY)
 
 
 def excluded(admin: Admin) -> None:
@@ -157,7 +157,7 @@ def excluded(admin: Admin) -> None:
     terminal = SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True))
     admin.monkeypatch.setattr(exclusion_prompt, "sys", terminal)  # only there does a patch ask about an exclusion
     said("guest exclude web1 --reason broken")
-    assert "although an admin has excluded it" in admin.read(STORY)
+    assert "an admin excluded this guest" in admin.read(STORY)
 
 
 def twin(admin: Admin) -> None:
@@ -290,10 +290,10 @@ CASES = [
     (host, "regressed", REGRESSION, "--accept-loss", "", "works"),
     (broken, "needs_repair", PATCH, "downgrade", "nginx", "works"),
     (broken_without_snapshot, "needs_repair", PATCH, "downgrade", "nginx", "works"),
-    (repaired, "needs_repair", PATCH, r"patch \d+$", "", "works"),
+    (repaired, "needs_repair", PATCH, "patch web1$", "", "works"),
     (rolled_back, "works", PATCH, "--exclude", "nginx", "works"),
-    (given_up, "given_up", PATCH, r"patch \d+$", "nginx", "works"),
-    (unknown, "unknown", STORY, r"patch \d+$", "", "works"),
+    (given_up, "given_up", PATCH, "patch web1$", "nginx", "works"),
+    (unknown, "unknown", STORY, "patch web1$", "", "works"),
     (not_helped, "regressed", DOWNGRADE, "--include-held", "", "regressed"),
     (not_helped, "regressed", STORY, "--include-held", "", "regressed"),
     (excluded_since, "regressed", STORY, "--include-held", "", "regressed"),
@@ -377,7 +377,7 @@ def test_an_investigation_leads_to_the_command_with_its_options(admin: Admin) ->
 def test_no_search_is_offered_for_a_known_cause_that_cannot_be_downgraded(admin: Admin) -> None:
     suspect_only(admin, updater.as_package("wiki"))
     assert "--search" not in admin.read(REGRESSION)
-    assert "cannot downgrade that update" in admin.read(REGRESSION)
+    assert "cannot downgrade this update" in admin.read(REGRESSION)
 
 
 def test_a_healthy_guest_is_offered_no_package(admin: Admin) -> None:
@@ -402,7 +402,7 @@ def test_the_harmful_version_spares_its_correction(admin: Admin, is_installed_ag
     likely(admin)
     typed(line)
     again = typed(line)
-    assert (again.exit_code, again.output.count("None of these updates")) == (0, 1)
+    assert (again.exit_code, again.output.count("None of the named versions")) == (0, 1)
     if is_installed_again:
         node.patch(include_held=["nginx"])
     node.newest = 3
@@ -464,8 +464,8 @@ def test_a_probe_without_a_result_ends_a_search_and_the_fix_is_offered_back(admi
 def test_the_overview_names_the_symptom_and_the_update_of_each_command(admin: Admin) -> None:
     admin.node.breaks_at_night = True
     admin.node.monday("nginx")
-    assert "The guest needs attention" in typed("patch downgrade web1 openssl --yes").output
-    pattern = "Symptom: nginx has failed.*update of openssl again.*update of nginx back"
+    assert "the failure continues" in typed("patch downgrade web1 openssl --yes").output
+    pattern = "Failure: nginx has failed.*to downgrade nginx.*to reinstall the update of openssl"
     assert re.search(pattern, admin.node.http.get("/api/overview").text)
 
 
@@ -476,11 +476,11 @@ def test_the_old_version_is_also_known_without_its_epoch_or_revision(admin: Admi
     update = node.recent["nginx"]
     node.recent["nginx"] = replace(update, packages=[replace(update.packages[0], old_version="2:1.4-1")])
     node.check()
-    assert "To go back to 2:1.4-1, write nginx=2" in node.plan(f"nginx={version}")["refusal"]
+    assert "To downgrade to 2:1.4-1, write nginx=2" in node.plan(f"nginx={version}")["refusal"]
 
 
 def test_a_dry_run_says_when_the_symptom_has_ended(admin: Admin) -> None:
     likely(admin)
-    assert "has ended" not in said("patch web1 --dry-run")
+    assert "is resolved" not in said("patch web1 --dry-run")
     typed("patch downgrade web1 nginx --yes")
-    assert "The failure that an earlier check found has ended." in typed("patch web1 --dry-run").output
+    assert "The failure that monitoring found earlier is resolved." in typed("patch web1 --dry-run").output

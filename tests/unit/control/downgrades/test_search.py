@@ -28,7 +28,7 @@ from tests.unit.control.downgrades.test_course import ALL_NEW, holds, messages
 pytestmark = pytest.mark.safeguard
 
 PORT = [{"kind": "tcp", "port": 80}]
-INSTALLED_AGAIN = "All updates that the search downgraded are installed again."
+INSTALLED_AGAIN = "all updates that the search downgraded are installed again"
 
 
 def start(node: Node, **fields: Any) -> str:
@@ -73,7 +73,7 @@ def test_only_the_faulty_update_stays_downgraded_and_held(node: Node, faulty: st
     assert (run["outcome"], run["symptom"], run["faulty"]) == ("ok", "ended", [faulty]), run["reason"]
     assert (node.has, sorted(holds(node)), confirmed(node)) == (ALL_NEW | {faulty: 1}, SOURCES[faulty], {faulty})
     assert sorted(run["cleared"]) == sorted(set(SOURCES) - {faulty})
-    assert f"The search ran {len(run['steps'])} tests." in run["reason"]
+    assert f"confirmed by {len(run['steps'])} tests" in run["reason"]
     assert len(run["steps"]) <= 5
     assert all(one["rollback"] == "never" or one["protect"] == "none" for one in node.records)
     assert not messages(node, "updates.undone")
@@ -85,7 +85,7 @@ def test_the_damage_of_a_patch_is_tested_anew_after_each_step(node: Node, faulty
     node.monday(faulty)
     run = node.downgrade(search=True)
     assert run["faulty"] == ([] if faulty == "disk" else [faulty]), run["reason"]
-    assert (node.story().summary == "It needs no repair since a downgrade.") is (faulty != "disk")
+    assert (node.story().summary == "Working again since the downgrade.") is (faulty != "disk")
 
 
 def test_a_failure_that_no_downgrade_fixes_ends_with_all_updates_installed(node: Node) -> None:
@@ -93,7 +93,7 @@ def test_a_failure_that_no_downgrade_fixes_ends_with_all_updates_installed(node:
     run = node.downgrade(search=True)
     assert (run["outcome"], run["symptom"], node.has, holds(node)) == ("unhealthy", "stays", ALL_NEW, {})
     assert (sorted(run["cleared"]), len(run["steps"])) == (sorted(SOURCES), 2)
-    assert run["reason"].startswith("Downgrading these updates does not fix the failure: ")
+    assert run["reason"].startswith("failure continues; the recent updates are not the cause.")
     assert INSTALLED_AGAIN in run["reason"]
 
 
@@ -102,7 +102,7 @@ def test_an_update_that_needs_the_faulty_update_is_downgraded_but_not_confirmed(
     node.monday("openssl")
     run = node.downgrade(search=True)
     assert (run["faulty"], confirmed(node), run["cleared"]) == (["openssl"], {"openssl"}, ["acl"])
-    assert "Downgraded only because of dependencies: nginx." in run["reason"]
+    assert "downgraded only because of dependencies: nginx." in run["reason"]
 
 
 def test_a_failure_that_ends_by_itself_confirms_no_update(node: Node) -> None:
@@ -215,7 +215,7 @@ def test_updates_that_cannot_be_installed_again_are_listed_with_the_command(node
     node.has_mirror = False
     run = node.downgrade(search=True)
     assert (run["outcome"], len(run["downgraded"])) == ("partial", 3)
-    assert "These updates are still downgraded: acl, nginx, openssl." in run["reason"]
+    assert "still downgraded: acl, nginx, openssl." in run["reason"]
     assert "--include-held acl,nginx,libssl3,openssl'" in run["reason"]
 
 
@@ -252,7 +252,7 @@ def test_a_search_that_an_earlier_release_left_open_installs_its_update_again(no
     node.write(lambda tx: lifecycle.change(tx, order_store.find(tx, key), result=stored))
     run = show(node, key)
     assert (run["outcome"], node.has) == ("unknown", ALL_NEW)
-    assert run["reason"].startswith("The control plane was upgraded during the search.")
+    assert "because the control plane was upgraded" in run["reason"]
 
 
 def test_plan_lists_no_job_among_the_restarts(node: Node) -> None:

@@ -19,4 +19,4 @@ def test_the_only_command_in_the_mail_is_the_search(node: Node, monkeypatch: pyt
     (event,) = [one for one in events if one.kind.endswith(".found")]
     mail = node.write(lambda tx: message.of_event(tx, event, event.payload["record"], ""))
     assert mail.type == "failure.found"
-    assert re.findall("'(nanny-ops .*?)'", mail.body) == ["nanny-ops patch downgrade 100 --search"]
+    assert re.findall("'(nanny-ops .*?)'", mail.body) == ["nanny-ops patch downgrade web1 --search"]

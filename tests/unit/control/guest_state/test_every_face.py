@@ -186,6 +186,8 @@ STORIES: dict[str, Callable[[Site], str]] = {
     "investigation": investigation,
     "report": next_report,
 }
+#: A mail reports an event, so it has its own words for two conditions.
+IN_MAIL = {"given_up": "scheduled runs skip this guest", "regressed": "regression caused by"}
 
 
 @pytest.mark.parametrize("state", WORDS)
@@ -199,11 +201,14 @@ def test_every_face_tells_the_condition_of_a_guest(site: Site, state: str) -> No
     texts = {face: " ".join(read(site).split()) for face, read in (LISTS | STORIES).items()}
     troubles = set(WORDS) - {"works"}
     named = {face: {one for one in troubles if WORDS[one] in text.lower()} for face, text in texts.items()}
+    named["mail"] |= {one for one, words in IN_MAIL.items() if words in texts["mail"]}
     assert named == dict.fromkeys(texts, troubles & {state})
     if state in troubles:
-        assert [face for face in STORIES if story.gist() not in texts[face]] == []
+        gist = story.gist().split(". ")[0].removesuffix(".").lower()
+        assert [face for face in STORIES if gist not in texts[face].lower()] == []
     if state == "regressed":
-        assert [face for face in STORIES if LOG_LINE not in texts[face] or story.cause not in texts[face]] == []
+        (cause,) = story.as_record().values("cause")
+        assert [face for face in STORIES if LOG_LINE not in texts[face] or cause not in texts[face]] == []
         assert "shop-app" in site.typed("status", on_terminal=False)
     if state == "needs_repair":
         assert [face for face in STORIES if LOG_LINE not in texts[face]] == []

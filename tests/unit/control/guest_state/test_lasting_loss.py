@@ -8,6 +8,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.rollouts import rollout
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.protocol.verdict import CODES
 from tests.unit.control.activity.test_repairs import said
 from tests.unit.control.notifications.test_report_ends import ALL, KeepsItsLoss
 from tests.unit.control.schedules.site import HOUR
@@ -27,7 +28,7 @@ def test_its_rollout_shows_it_as_broken(console: TestClient, now: datetime, monk
     assert sim.targets(key)["shop"].state == "succeeded"
     page = console.get(f"/console/rollouts/{key}").text
     assert (">left broken<" in page, ">succeeded<" in page) == (True, False)
-    assert "It has lost a function" in said(f"rollout show {key}")
+    assert CODES["loss_stays"].fact in said(f"rollout show {key}")
     assert "shop is left broken." in said(f"rollout show {key} --watch")
     (guest,) = console.get("/api/proxmox/guests").json()["items"]
     assert "--accept-loss" in guest["story"]["next_step"]

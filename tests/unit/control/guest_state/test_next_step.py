@@ -25,14 +25,15 @@ def test_the_way_back_is_offered_until_it_is_taken(sim: TroubledFleet, console: 
     sim.leave("shop", "needs_repair")
     ((key, today),) = sim.database.read_now(lambda tx: story.by_id(tx, [TEAM])).items()
     pages = (f"/console/guests/{key}", f"/console/orders/{today.story.order_id}")
-    assert today.story.next_step in said("status")
+    assert [one for one in today.story.as_record().values("action") if one not in said("status")] == []
+    assert "or roll back with" in said("status")
     for page in pages:
         assert LOG_LINE in console.get(page).text
-        assert "Or go back with" in console.get(page).text
+        assert "or roll back with" in console.get(page).text
     sim.roll_back("shop")
     for text in (said("status"), *(console.get(page).text for page in pages)):
-        assert "go back with" not in text
-        assert "It was rolled back since" in text
+        assert "roll back with" not in text
+        assert "rolled back after the patch; no health check has run since" in text
     sim.database.write_now(lambda tx: failure_history.accept_loss(tx, SHOP, sim.now))
     assert story.MENDED in console.get(pages[1]).text
 

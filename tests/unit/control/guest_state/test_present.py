@@ -40,7 +40,7 @@ def test_a_rollback_is_one_item_in_the_past_until_it_is_seen(sim: PackagedFleet,
     sim.order("shop")
     (item,) = items(fleet)
     assert item["tone"] == "warn"
-    assert "Before the rollback: app.service has failed" in item["detail"]
+    assert "Failure: before the rollback: app.service has failed" in item["detail"]
     assert "held back cart 2 (shop)" in said("status --seen shop")
     assert items(fleet) == []
     assert fleet.put("/api/overview/seen/nobody").status_code == 404
@@ -73,7 +73,7 @@ def test_the_report_of_a_patch_by_hand_tells_of_the_admins_rollback(sim: Package
     sim.roll_back("shop")
     report = console.get(f"/console/reports/{key}").text
     assert "1 item needs attention" in report
-    assert "An admin has rolled back cart 3, libssl 2." in report
+    assert "cart 3, libssl 2 (rolled back by an admin)" in report
     assert [state.title for state in overview_of(sim).states] == ["shop: 1 security update held"]
     sim.check()
     sim.database.write_now(lambda tx: agent_store.change(tx, "pve1", last_seen=sim.now))
