@@ -36,6 +36,7 @@ _FAILURES: dict[str, str] = {
     Outcome.PARTIAL: "{task} partly failed",
     Outcome.UNKNOWN: "the result of the {task} is unknown",
     Outcome.TARGET_LOST: "contact was lost during the {task}",
+    Outcome.DISK_FULL: "{task} failed (disk full)",
     Outcome.TARGET_STOPPED: "not running",
     Outcome.UNHEALTHY: "failed the health check after the {task}",
     Outcome.QUARANTINED: "a package is half installed",
