@@ -32,6 +32,7 @@ ADDRESS = "https://ops.example.com:8443"
 GUILTY, INBOX, CONTENT = "demo-webmail", "srv/inbox.html", "<h1>Inbox</h1><p>There are three new messages.</p>\n"
 #: After any newer version the server still runs, and answers with 200.
 POSTINST = f"dpkg-query -W {GUILTY} | grep -qF 1.0-1 || : >{INBOX}\n"
+HELD = f"Held: {GUILTY} 1.2-1"
 
 
 def block(after: str) -> str:
@@ -139,6 +140,10 @@ def _ansible(site: Site, arguments: str) -> tuple[int, str]:
     return site.run(f". ~/.nanny-env && {variables} {PROGRAMS}/ansible-playbook {arguments}")
 
 
+def reports(site: Site) -> list[str]:
+    return [" ".join(text.split()) for text in site.mailbox.texts if "/console/reports/" in text]
+
+
 def tile(site: Site) -> dict[str, int]:
     text = block("## A dashboard tile").replace("{{HOMEPAGE_VAR_NANNY_TOKEN}}", site.token("read"))
     widget = yaml.safe_load(text.replace(ADDRESS, site.stage.url))[0]["Proxmox"][0]["nanny-ops"]["widget"]
@@ -158,7 +163,7 @@ def test_an_example_undoes_a_blank_page_and_fails_if_it_may_not(
     assert site.pending(WEB) == [GUILTY]
     assert site.pending(DB) == []
     assert site.hurried
-    site.stage.wait("the report", lambda: any("1.2-1 held back" in mail["Subject"] for mail in site.mailbox.mails))
+    site.stage.wait("the report", lambda: any(HELD in text for text in reports(site)))
 
     site.offer("1.3-1")
     code, printed = example(site, rolls_back=False)
@@ -180,7 +185,7 @@ def test_the_installed_night_undoes_a_blank_page_and_fails_if_a_security_fix_is_
 
     code, printed = site.run(night)
     assert code == 0, printed
-    assert "1.2-1 held back" in printed
+    assert HELD in " ".join(printed.split())
     assert site.page() == CONTENT
     assert site.pending(WEB) == [GUILTY]
     assert site.pending(DB) == []

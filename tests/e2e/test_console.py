@@ -165,7 +165,7 @@ def test_review_a_dry_run_and_watch_the_patch(demo: Demo, page: Page) -> None:
     press(page, "web1", "link")
     changed = {name for name, version in installed(demo, 101).items() if version != before[name]}
     assert set(page.locator("#packages tbody th").all_inner_texts()) == changed == set(before) - {"nanny-demo-conf"}
-    expect(page.locator("#left")).to_contain_text("Excluded in the order")
+    expect(page.locator("#left")).to_contain_text("Excluded in the task")
     check_page(page, "order")
     open_guest(page, "web1")
     expect(page.locator("#snapshots")).to_contain_text("before a patch")
@@ -178,7 +178,7 @@ def test_cancel_a_running_order(demo: Demo, page: Page) -> None:
     (target,) = http.post("/api/patch-batches", json=request).json()["targets"]
     page.goto(f"/console/orders/{target['operation_id']}")
     expect(page.locator("#stdout")).to_contain_text("waiting")
-    press(page, "Cancel order")
+    press(page, "Cancel task")
     expect(page.locator("#order-status")).to_contain_text("cancelled")
     until(lambda: not http.get(f"/api/orders/{target['operation_id']}").json()["holds_until"], "the script's end")
 

@@ -155,20 +155,21 @@ def assert_the_story(shown: str) -> None:
     lines, words = [line for line in shown.splitlines() if "still running" not in line], " ".join(shown.split())
     assert [line.split()[0] for line in lines[2:5]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
-    assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
-    for told in ("SIMULATED", "held back", "5 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
+    assert not re.search(r"(?m)^(Get|Ign|Hit):|possibly in need|Traceback", shown), shown
+    for told in ("SIMULATED", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
         assert told in words, shown
-    assert "demo-shop 2.0-1" in words, shown
+    assert "2 guests rolled back, then updated; 3 more updated" in words, shown
+    assert "Held: demo-shop 2.0-1" in words, shown
     assert "demo-notes 1.1.0" in words, shown
-    assert '/var/log/demo-shop.log said: "/etc/demo-shop.conf: the setting legacy_cart has been' in words, shown
+    assert "/etc/demo-shop.conf: the setting legacy_cart has been removed (/var/log/demo-shop.log)" in words, shown
     assert "now shows the application's setup page" in words, shown
     assert "health checks wait only" in words, shown
     assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
     assert "3 of 3 requests GET /export at demo-contacts failed" in words, shown
-    assert "cause is demo-contacts" not in words, shown  # a failed request is no direct evidence
+    assert "Cause: demo-contacts" not in words, shown  # a failed request is no direct evidence
     assert "nanny-ops patch downgrade 103 --search" in words, shown
     assert "demo-contacts uses" not in words, shown
-    assert "Downgraded demo-contacts to 1.4-1." in words, shown
+    assert "Downgraded: demo-contacts from 1.4-2 to 1.4-1" in words, shown
     assert "with Monday's data: Ada, Ben, Cem, Dora, Emil, Fay." in words, shown
 
 
@@ -290,7 +291,11 @@ def terminal(tmp_path: Path) -> Iterator[SecondTerminal]:
         argv = [*user.prefix, user.python, "-m", "nanny_ops.lab.demo", "--port", "0"]
         process = subprocess.Popen(argv, stdout=output, stderr=output)
         try:
-            until(lambda: "Then try" in log.read_text() or process.poll() is not None, "the demo is up", seconds=STORY)
+            until(
+                lambda: "try the commands" in log.read_text() or process.poll() is not None,
+                "the demo is up",
+                seconds=STORY,
+            )
             assert process.poll() is None, log.read_text()
             yield SecondTerminal(user, log.read_text())
         finally:

@@ -147,14 +147,14 @@ def test_a_search_cannot_test_a_spared_service_and_its_commands_work(site: Site)
     search = f"patch downgrade {vmid} libtill-perl --search --probe http://127.0.0.1:8080/buy --yes"
 
     result = " ".join(succeed(site, search, exit_code=17).split())
-    assert "it does not restart docker-shop.service" in result
+    assert "docker-shop.service kept running the newer version, because a search does not restart" in result
     assert guest.sh("dpkg-query -W libtill-perl").split() == ["libtill-perl", "1.0-2"]
     assert f"patch downgrade {vmid} libtill-perl" in result
     by_name = f"patch downgrade {vmid} libtill-perl --probe http://127.0.0.1:8080/buy --yes"
     result = " ".join(succeed(site, by_name, exit_code=13).split())
-    assert "not yet in effect: docker-shop.service still runs the newer version" in result
-    succeed(site, re.findall(r"Run 'nanny-ops ([^']+)'", result)[0])
-    assert "The check shows no symptom." in succeed(site, by_name)
+    assert "not yet in effect Status: docker-shop.service still runs the newer version" in result
+    succeed(site, re.findall(r"Action: run 'nanny-ops ([^']+)'", result)[0])
+    assert "the failure no longer occurs" in succeed(site, by_name)
 
     pin_file = guest.container.rootfs / PIN_FILE.lstrip("/")
     assert "libtill-perl" in pin_file.read_text()
@@ -237,8 +237,8 @@ def test_a_search_clears_the_innocent_update_and_keeps_the_guilty_one_back(site:
     guest.sh("systemctl restart shop; echo monday >/srv/orders")
 
     output = succeed(site, f"patch downgrade {vmid} --search --probe {page} --yes")
-    assert "The faulty update is libtill-perl." in output
-    assert "1 other update is installed again." in output
+    assert "faulty update libtill-perl found and downgraded" in output
+    assert "1 other update is installed again" in output
     assert guest.sh("dpkg-query -W libtill-perl shop").split() == ["libtill-perl", "1.0-1", "shop", "1.0-2"]
     assert guest.sh(f"curl --fail --silent {page}; cat /srv/orders").split() == ["shop", "monday"]
     assert guest.sh("grep ^Package: /etc/apt/preferences.d/00-nanny-ops-downgrades") == "Package: libtill-perl"

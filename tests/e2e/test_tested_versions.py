@@ -30,6 +30,6 @@ def test_later_ring_installs_the_versions_that_the_canary_tested(site: Site) -> 
     assert versions(site, "nanny-demo-web") == {canary: "1.1-1", later: "1.1-1"}
     assert versions(site, "nanny-demo-conf") == {canary: "1.1-1", later: "1.0-1"}
     assert site.rows(f"{address}/targets")[1]["reason"] == (
-        "3 packages. Left (the tested version is not offered): nanny-demo-conf. "
-        "Left (newer than the canary's version): nanny-demo-web."
+        "3 packages. Left (the tested version is no longer available): nanny-demo-conf. "
+        "Left (newer than the tested version): nanny-demo-web."
     )

@@ -3,6 +3,7 @@
 ``./run bench nights`` plays many more series. A test that fails prints its story.
 """
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -83,6 +84,6 @@ def test_neither_an_empty_patch_nor_a_new_schedule_ends_a_failure() -> None:
 
 def test_a_suspect_that_a_sound_guest_leaves_is_told_only_by_the_report() -> None:
     story = played(replace(LEFT_BROKEN, offered=(LIBRARY, "tzdata"), harms={"wiki": Harm.LIBRARY_BREAKS})).story
-    mails = [entry for entry in story if " MAIL " in entry and "is held back" in entry]
+    mails = [entry for entry in story if " MAIL " in entry and re.search("(held|skipped) on dns", entry)]
     assert mails
-    assert [mail for mail in mails if "nightly:" not in mail.partition("\n")[0]] == []
+    assert [mail for mail in mails if 'Patch run "nightly"' not in mail.partition("\n")[0]] == []

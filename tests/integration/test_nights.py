@@ -161,7 +161,8 @@ def test_a_vm_that_somebody_starts_again_after_a_long_stop_is_left_to_them_with_
 def test_a_guest_waits_for_room_in_its_pool(seconds: float, found: set[tuple[str, Verdict]]) -> None:
     night = played(Scenario(guests=PLAIN, faults=(Fault(Trouble.METADATA, "wiki", -10, seconds=seconds),)))
     assert verdicts(night) == found
-    assert sum("patch failed (disk full)" in entry for entry in night.story) == len(found)
+    outside_report = [entry for entry in night.story if "Patch run" not in entry.partition("\n")[0]]
+    assert sum("update failed (disk full)" in entry for entry in outside_report) == len(found)
 
 
 @pytest.mark.repeat

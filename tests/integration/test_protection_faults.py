@@ -154,7 +154,7 @@ def test_a_full_storage_or_a_passing_fault_stops_the_patch_in_either_mode(
     [
         (lambda lab: lab.cause(f"lock={SNAP}:backup"), "it is locked (backup)"),
         (lambda lab: lab.cause(f"lock={SNAP}:snapshot-delete"), "locked (snapshot-delete)"),
-        (fault(595, "Connection refused"), "has not ended after 3600 s"),
+        (fault(595, "Connection refused"), "did not end within 3600 s"),
     ],
     ids=["a running backup", "another snapshot", "a task that hangs"],
 )

@@ -233,14 +233,15 @@ def scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site: Site
     assert site.inside(*version, vmid=BAD) == "1.0-1"
     assert site.inside(*version) == "1.1-1", "the control plane's own container is patched too"
     assert report["To"] == EMAIL
-    assert "1 rolled back" in report["Subject"]
+    assert "1 guest rolled back" in report["Subject"]
     for kind in ("plain", "html"):
         text = text_of(report, kind)
         named = re.findall(r"\b(?:db1|web1)\b", text)
         assert named[0] == "db1", f"what needs a person comes first: {kept}"
         assert "web1" in named
         assert "nanny-demo-tls" in text
-        assert "not checked again" not in " ".join(text.split()), f"the recheck has reached every guest: {kept}"
+        missed = re.findall("not checked again|health check not repeated", " ".join(text.split()))
+        assert missed == [], f"the recheck has reached every guest: {kept}"
 
 
 def reports_in(mailbox: Mailbox) -> list[EmailMessage]:

@@ -101,7 +101,7 @@ def test_a_harmful_patch_is_caught_on_the_clone_and_the_original_is_left_as_it_w
     breakage = order["verdict"]["breakage"]
     assert breakage["package"] == PACKAGE, breakage
     assert 'unknown directive "keep_alive"' in breakage["line"], breakage
-    assert f"Suspect: {PACKAGE}" in " ".join(said.split())
+    assert f"Cause: {PACKAGE} " in " ".join(said.split())
     assert (state(guest), guest.page(), leftovers(site.lab)) == (before, f"8.2: {DATA}", [])
 
 
@@ -162,4 +162,4 @@ def test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updat
     assert (guest.page(), leftovers(site.lab)) == (f"8.2: {DATA}", [])
     for command in (("patch", "show", str(guest.vmid)), ("report", rollout["id"])):
         said = " ".join(typed(site, "nanny-ops", *command)[1].split())
-        assert re.search(rf"The cause is {PACKAGE} \d+, proven on a clone", said), said
+        assert re.search(rf"Cause: {PACKAGE} \d+ \(confirmed on a clone\)", said), said
