@@ -21,7 +21,7 @@ def installation(name: str, origin: ForeignUpdate) -> str:
     if origin.installer == APT:
         who = f"the user {origin.user}" if _NAME.fullmatch(origin.user) else "somebody"
         return f"By apt's history, {who} installed {name} with apt{when}."
-    return f"The update of {name} was installed{when}, outside a careful patch; it is not known by whom."
+    return f"The update of {name} was installed{when} without a health check; it is not known by whom."
 
 
 def way_back(update: SuspectedUpdate) -> str:

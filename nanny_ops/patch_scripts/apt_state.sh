@@ -115,7 +115,7 @@ check_damage() {
     fi
     sentence="dpkg was interrupted: $damage. No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
     if $dry_run && is_only_unconfigured; then
-        sentence="dpkg was interrupted: $damage. Only a careful patch tries the other updates before 'dpkg --configure -a' has run; order with --repair to run it."
+        sentence="dpkg was interrupted: $damage. Only a patch with a health check tries the other updates before 'dpkg --configure -a' has run; order with --repair to run it."
     fi
     if $dry_run; then return; fi
     if $repair; then

@@ -34,7 +34,7 @@ class MaintenanceOptions:
     restart_containers: bool = False
     #: Allow disks on local storage to be copied to another node and back.
     with_local_disks: bool = False
-    #: Remove the snapshot of a patch early where it keeps a working guest from moving; a careful schedule has this.
+    #: Remove the snapshot of a patch early if it blocks the migration of a healthy guest; ``careful`` sets this.
     remove_snapshots: bool = False
     #: Let guests that cannot move stay; a reboot stops them, and they are started again.
     allow_downtime: bool = False

@@ -50,7 +50,7 @@ class RegressionOrder:
 
 @dataclass(frozen=True, kw_only=True)
 class ForeignUpdate:
-    """How an update came that no careful patch has installed, by the target's own word."""
+    """How an update was installed outside a patch with a health check, as reported by the target."""
 
     #: ``unattended-upgrades`` or ``apt``, and the user who has called that through sudo; each is empty if unknown.
     installer: Word = ""

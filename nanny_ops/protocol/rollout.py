@@ -172,8 +172,9 @@ class RolloutRequest(RolloutTerms):
     by_hand: bool = False
     #: With ``by_hand``: what an earlier patch has broken on its targets needs no repair, so schedules patch them again.
     accept_loss: bool = False
-    #: Fill in what is left out, also ``policy``, as for a careful schedule. Such a rollout ends where another would
-    #: halt or pause by itself. Without ``window``, ``until`` and ``approvers`` it has four hours, plus its bake times.
+    #: Fill in what is left out, also ``policy``, with the defaults of a new schedule: a canary, a snapshot or backup,
+    #: a health check and a rollback. Such a rollout ends where another would halt or pause by itself. Without
+    #: ``window``, ``until`` and ``approvers`` it has four hours, plus its bake times.
     careful: bool = False
 
 
@@ -332,7 +333,7 @@ class RolloutPlan:
     estimated_end: str | None
     #: Values of the selection and of the exclusion that no host or guest has; empty once the rollout has ended.
     unmatched: list[str] = field(default_factory=list)
-    #: In the preview of a careful rollout: why its targets may not fit into its time, and what to change.
+    #: In a preview with ``careful``: why its targets may not fit into its time, and what to change.
     time_warning: str = ""
 
     def has_host(self) -> bool:

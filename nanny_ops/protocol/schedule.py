@@ -109,9 +109,9 @@ class Schedule(ScheduleRequest):
     unprotected: bool = False
     #: What will not work in its next runs; null in lists, and in the answer to a pause, a skip or a run.
     warnings: list[str] | None = None
-    #: Its next run in plain words; only in the answer to a request with dry, preview, time or careful.
+    #: Its next run in plain words; only in the answer to a request with dry, preview, time or ``careful``.
     preview: list[str] | None = None
-    #: The lines of ``preview`` that are peculiar to it, without the steps that every careful patch has.
+    #: The lines of ``preview`` that are specific to it, without the usual snapshot, health check and rollback.
     brief: list[str] | None = None
     #: When it starts, in words such as ``every Saturday at 02:00``; empty from a control plane before 0.4.0.
     rhythm: str = ""

@@ -80,7 +80,7 @@ def test_a_careful_patch_goes_on_beside_a_package_that_somebody_else_has_left_ha
     publish(guest, "vendor", NEW)
     assert guest.run("dpkg -i /srv/vendor/pool/app_2*.deb").exit_code == 1
     assert guest.patch("--dry-run")[0] == 6
-    assert "Only a careful patch tries the other updates" in guest.said
+    assert "Only a patch with a health check tries the other updates" in guest.said
     code, names, notes = guest.patch("--put-back", "--save-packages")
     assert (code, names, notes.failed) == (4, ["other"], []), guest.said
     assert not notes.leaves_half_installed, "its snapshot would be no better"

@@ -65,7 +65,8 @@ REPEATED = {"description": "The rollout that the same Idempotency-Key created be
 class RolloutOrder(RolloutRequest):
     """A rollout as an operator orders it; unknown fields are refused, since a misspelt one may drop a safeguard.
 
-    ``careful`` fills in what is left out, also ``policy``, with the defaults of a careful schedule.
+    ``careful`` fills in what is left out, also ``policy``, so that the rollout has a canary, a snapshot, a health
+    check and a rollback.
     """
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}

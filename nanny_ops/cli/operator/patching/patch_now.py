@@ -75,7 +75,8 @@ Careful = Annotated[
     bool, typer.Option("--careful", help="Add a canary, bisection, a second health check and a report.")
 ]
 Tags = Annotated[
-    list[str] | None, typer.Option("--tag", help="Guests with this tag; implies --careful.", rich_help_panel=MORE)
+    list[str] | None,
+    typer.Option("--tag", help="Guests with this tag, a canary first; implies --careful.", rich_help_panel=MORE),
 ]
 Quiet = Annotated[
     bool,
@@ -110,7 +111,9 @@ class _Manner:
 def now(
     ctx: typer.Context,
     names: Names = None,
-    everything: Annotated[bool, typer.Option("--all", help="All running guests; implies --careful.")] = False,
+    everything: Annotated[
+        bool, typer.Option("--all", help="All running guests, a canary first; implies --careful.")
+    ] = False,
     tags: Tags = None,
     exclude_guest: ExcludeGuest = None,
     is_careful: Careful = False,

@@ -86,8 +86,8 @@ class ScheduleDefinition(ScheduleRequest):
     """A schedule; unknown fields are refused, since a misspelt exclusion would patch too much.
 
     It has a ``window``, or a ``time`` such as ``sat 02:00`` and with that a window of its own: by default of four
-    hours, in the time zone of the nodes. ``careful`` fills in what is left out, also ``policy``, with the careful
-    defaults; with a ``time`` it is true unless given.
+    hours, in the time zone of the nodes. ``careful`` fills in what is left out, also ``policy``, so that the schedule
+    has a canary, a snapshot, a health check and a rollback. With a ``time`` it is true unless given.
     """
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
@@ -211,7 +211,7 @@ async def replace_schedule(
 
     `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure`, `recheck_minutes`,
     `max_rollbacks`, `policy.undo_losses`, `policy.auto_downgrade` and `policy.portainer_stacks`, unless
-    ``careful`` is true and gives the schedule other careful defaults that it lacked. So does a field that is newer
+    ``careful`` is true and adds another safeguard, such as a snapshot or a canary. So does a field that is newer
     than the client; for a program that names no release, that is each field since 0.5.0, such as `policy.run_updaters`.
     """
     if sent is not None:
