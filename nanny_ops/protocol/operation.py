@@ -216,7 +216,7 @@ class Outcome(StrEnum):
     DISK_FULL = (
         "disk_full",
         "The target or the agent lacks free space or inodes, or a file system is read-only.",
-        "Free the space that the reason names.",
+        "Free space on the affected file system or storage.",
     )
     AGENT_ERROR = (
         "agent_error",

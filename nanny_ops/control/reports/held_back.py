@@ -296,7 +296,7 @@ def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tu
         held=held_text.held_by_proof(proofs),
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         note=f"to try again, run: {held_versions.release_command(blamed)}" if blamed else None,
-        planned=held_versions.outlook(own),
+        planned=held_versions.OTHERS_CONTINUE,
     )
     if undone := [item for item in held if (item.name, item.version) not in proofs]:
         record = result_record.merged(record, _undone(own, undone, where))
@@ -312,9 +312,10 @@ def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tu
 def _undone(own: FailureHistory, packages: Sequence[PlannedPackage], where: tuple[str, str]) -> ResultRecord:
     """Return the holds of the versions that an admin downgraded or rolled back."""
     versions = [(item.name, item.version) for item in packages]
+    which = "a hold, run a command like" if versions[1:] else "the hold, run"
     has_fix = any(item.security for item in packages)
     return result_record.of(
         held=held_versions.undone(versions, own.downgraded),
-        note=held_versions.how_to_release(versions, *where),
+        note=f"to remove {which}: {held_versions.release_command(versions[:1], *where)}",
         action="remove the hold of each security update that did not cause the problem" if has_fix else None,
     )

@@ -14,14 +14,14 @@ from nanny_ops.protocol.text.plural import counted
 
 HEADING = "Patched"
 CHANGED = (Result.PATCHED, Result.REBOOTED, Result.NOT_REBOOTED, Result.FAILED_LATER)
-#: The summary states the monitoring once for all targets, and does not mention a repeated health check that passed.
-_ONLY_IN_FULL = ("observed", "unwatched", "rechecked")
+#: The summary states only one limit of the monitoring, and does not mention a repeated health check that passed.
+_ONLY_IN_FULL = ("unwatched", "rechecked")
 
 
 def section(targets: Sequence[ReportTarget]) -> ReportSection:
     """Return the section of the full report, with its brief form."""
     changed = [item for item in targets if item.result in CHANGED]
-    brief = [*groups((item, "") for item in changed), *monitoring(changed)] if changed[1:] else []
+    brief = list(groups((item, "") for item in changed)) if changed[1:] else []
     items = [item_of(item, in_full(item).replacing(_headline([item]))) for item in changed]
     return ReportSection(heading=HEADING, items=items, brief=brief)
 
@@ -39,6 +39,8 @@ def in_brief(group: Sequence[ReportTarget], *, with_packages: bool = True) -> Re
     facts = {kind: _most_frequent(name for one in own for name in one.get(kind, ())) for kind in own[0]}
     if restarted := _restarted(group):
         facts["restarted"] = restarted
+    if limit := _limit_of_monitoring(group):
+        facts["unwatched"] = limit
     installed = packages(group) if with_packages else patch_facts.NO_PACKAGES
     return patch_facts.as_record(facts, installed, rebooted=group[0].rebooted)
 
@@ -63,16 +65,12 @@ def packages(targets: Sequence[ReportTarget]) -> Packages:
     return Packages(security, others, _by_count(item.removed for item in targets))
 
 
-def monitoring(targets: Sequence[ReportTarget]) -> Iterator[ReportItem]:
-    """Yield one item for the targets whose monitoring period began, with the most frequent limit of the monitoring."""
-    if not (observed := sum("observed" in item.facts for item in targets)):
-        return
-    where = "" if observed == len(targets) else f" on {observed:,} of the {len(targets):,} updated systems"
-    lines = [
-        f"On {names_of([item for item in targets if limit in item.facts.get('unwatched', ())])}: {limit}"
-        for limit in _most_frequent(text for item in targets for text in item.facts.get("unwatched", ()))[:1]
-    ]
-    yield ReportItem(name=f"Services are monitored for a week{where}", lines=lines)
+def _limit_of_monitoring(group: Sequence[ReportTarget]) -> list[str]:
+    """Return the most frequent limit of the monitoring, with the targets that have it unless all do."""
+    for limit in _most_frequent(text for item in group for text in item.facts.get("unwatched", ()))[:1]:
+        affected = [item for item in group if limit in item.facts.get("unwatched", ())]
+        return [limit if len(affected) == len(group) else f"on {names_of(affected)}: {phrases.value(limit)}"]
+    return []
 
 
 def _headline(group: Sequence[ReportTarget]) -> str:

@@ -15,6 +15,7 @@ from nanny_ops.protocol import result_record
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.verdict import Tone
 
 
@@ -75,14 +76,17 @@ def items(tx: Tx, subject: Subject, *, is_explained: bool) -> Iterator[ReportIte
     if parent is not None and state == "blocked":
         failure = [f"the {parent.kind} of an earlier window is {subject.state}", cause]
     nodes = maintenance_store.progress_of(parent).nodes if parent and parent.kind == "maintenance" else []
+    left = _not_restored(tx, nodes)
     if state in STOPS:
-        record = _record(tx, subject, STOPS[state]).adding(status=_node_states(nodes))
+        record = _record(tx, subject, STOPS[state]).adding(status=_node_states(nodes), note=map(phrases.value, left))
         record = record.adding(failure=failure) if STOPS[state].tone == "bad" else record.adding(status=failure)
-        yield ReportItem(name=subject.label, tone=STOPS[state].tone, path=path).with_record(record)
+        yield ReportItem(name=subject.label, tone="bad" if left else STOPS[state].tone, path=path).with_record(record)
+    elif left:
+        yield ReportItem(name="The cluster is not restored", tone="bad", lines=left, path=path)
     elif parent and parent.kind == "rollout" and rollout_store.get(tx, parent.id).reason_code == "no_window":
         record = result_record.of("blocked", failure=failure)
         yield ReportItem(name=subject.label, tone="bad", path=path).with_record(record)
-    yield from _left_by_maintenance(tx, nodes, path)
+    yield from _losses_of_maintenance(nodes, path)
 
 
 def _record(tx: Tx, subject: Subject, stop: Stop) -> ResultRecord:
@@ -117,12 +121,16 @@ def _node_state(node: MaintenanceNode) -> str:
     return ", ".join([*done, states.get(node.state, node.state), *(["still in maintenance"] if node.drained else [])])
 
 
-def _left_by_maintenance(tx: Tx, nodes: list[MaintenanceNode], path: str) -> Iterator[ReportItem]:
+def _not_restored(tx: Tx, nodes: list[MaintenanceNode]) -> list[str]:
+    """Return the settings and guests that are not as before the maintenance."""
+    if not (away := [node.name for node in nodes if node.drained]):
+        return []
+    return guest.left(tx, nodes) or [f"Still in maintenance: {', '.join(away)}."]
+
+
+def _losses_of_maintenance(nodes: list[MaintenanceNode], path: str) -> Iterator[ReportItem]:
     if downtime := maintenance_plan.downtime(nodes):
         yield ReportItem(name="Guests were down", tone="warn", lines=downtime, path=path)
     last = [gate for node in nodes if node.rebooted for gate in node.gates if gate.name == "ceph"][-1:]
     if lost := [gate.reason for gate in last if gate.state == "ok" and gate.reason]:
         yield ReportItem(name="A Ceph OSD is missing", tone="warn", lines=lost, path=path)
-    if away := [node.name for node in nodes if node.drained]:
-        lines = guest.left(tx, nodes) or [f"Still in maintenance: {', '.join(away)}."]
-        yield ReportItem(name="The cluster is not restored", tone="bad", lines=lines, path=path)

@@ -35,7 +35,8 @@ def attention(entries: Sequence[Entry], halt: ReportItem | None) -> list[ReportI
     items = [own_item.brief(entry) for entry in troubled]
     if halt is not None and halt.record is not None:
         at = next(at for at, entry in enumerate(troubled) if entry.has_halted)
-        halted = halt.record.only("planned", "action").adding(note="this failure halted the run")
+        halted = result_record.merged(result_record.of(note="this failure halted the run"), halt.record)
+        halted = halted.only("status", "note", "planned", "action")
         items[at] = items[at].with_record(result_record.merged(items[at].record, halted))
     return _merged(list(zip(troubled, items, strict=True)))
 
@@ -52,13 +53,13 @@ def held_back(entries: Sequence[Entry], spared: Sequence[Spared]) -> list[Report
 
 
 def done(entries: Sequence[Entry], closed: Sequence[ReportItem]) -> list[ReportItem]:
-    """Return the updated targets that have no other item, the monitoring period, and the CVEs that are ``closed``."""
+    """Return the updated targets that have no other item, and the CVEs that are ``closed``."""
     changed = [entry for entry in entries if entry.target.result in patched.CHANGED]
     cleared = _own_items(entry for entry in entries if entry.is_cleared and not entry.was_rolled_back)
     if not changed:
         return cleared
     groups = patched.groups((entry.target, _after_patch(entry)) for entry in changed if _is_plain(entry))
-    return [*cleared, *groups, *patched.monitoring([entry.target for entry in changed]), *closed]
+    return [*cleared, *groups, *closed]
 
 
 def checked(entries: Sequence[Entry]) -> list[ReportItem]:

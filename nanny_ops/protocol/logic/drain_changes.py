@@ -17,6 +17,8 @@ SETTINGS = {
     FAILBACK: "failback off for {}",
     REBALANCE: "{} off",
 }
+_NO_RECOVERY = "which prevents recovery from a failed disk"
+_UNSET_NOOUT = "run 'ceph osd unset noout'"
 
 
 def names(settings: Iterable[str]) -> list[str]:
@@ -37,17 +39,16 @@ def left(nodes: Iterable[MaintenanceNode]) -> list[str]:
 def _settings(node: MaintenanceNode) -> list[str]:
     settings = node.changed_settings
     if settings is None:
-        unknown = f"It is unknown which settings {node.name} has left changed."
-        advice = (
-            "Check the HA maintenance mode, and Ceph's flag noout, which an agent before 0.8.0 keeps after a halt. "
-            "With that flag no lost copy is rebuilt; 'ceph osd unset noout' clears it."
-        )
-        return [f"{unknown} {advice}", *node.notes]
+        return [  # an agent before 0.8.0 reports no settings, and keeps noout after a halt
+            f"{node.name} did not report its settings, and may still be in HA maintenance mode.",
+            f"Ceph, if used, may still have the flag noout, {_NO_RECOVERY}; to clear the flag, {_UNSET_NOOUT}.",
+            *node.notes,
+        ]
     found = []
     if NOOUT in settings:
         found.append(
-            f"Ceph's flag noout is still set, so no lost copy is rebuilt. {node.name} clears it after a reboot "
-            "or a halt; otherwise run 'ceph osd unset noout'."
+            f"Ceph's flag noout is still set, {_NO_RECOVERY}; "
+            f"if {node.name} does not clear the flag after its reboot or the halt, {_UNSET_NOOUT}."
         )
     if HA_MODE in settings:
         found.append(f"{node.name} is still in HA maintenance mode.")

@@ -292,7 +292,10 @@ def _of_way_back(report: PatchReport) -> Iterator[VerdictReason]:
                 f"To restore the backup, run '{shield.restore_command}' on the guest's node. {shield.restore_losses}"
             )
         else:
-            advice = f"Restore {shield.name} in Proxmox VE. That deletes the guest's snapshots and all newer data."
+            advice = (
+                f"A backup was taken before the patch ({shield.name}); "
+                "restoring the backup in Proxmox VE deletes the guest's snapshots and all newer data."
+            )
         yield _reason("restorable", advice)
 
 

@@ -6,9 +6,11 @@ from collections.abc import Iterator, Sequence
 from nanny_ops.control.notifications.message import Message
 from tests.fakes.night.guest import Inside
 
-_VMID = re.compile(r"\((?:container |VM )?(\d{3})\b")
+_VMID = re.compile(r"\((?:container |CT |VM )?(\d{3})\b")
 _WORD = re.compile(r"exclu|left alone|\bholds?\b|\bheld\b|\bschedule\b", re.IGNORECASE)
-_HARM = re.compile(r"suspect|held back|holds back", re.IGNORECASE)
+_HARM = re.compile(r"suspect|\bheld\b", re.IGNORECASE)
+#: The field Installed with its further lines, and the note on untested versions.
+_INSTALLED = re.compile(r"^  Installed:.*(?:\n {3,}.*)*|installed in a version that no canary tested.*", re.MULTILINE)
 _QUESTION = re.compile(r"\?\s")
 
 
@@ -47,7 +49,7 @@ def alarms(mails: Sequence[Message], guest: Inside) -> list[str]:
 
 def tells_lack(report: Message | None, guest: Inside, package: str) -> bool:
     """Return whether an item of a report names a guest together with a package that it does not call installed."""
-    items = re.split(r"\n(?=\S)", re.sub(r"Installed though .*", "", report.body)) if report else []
+    items = re.split(r"\n(?=\S)", _INSTALLED.sub("", report.body)) if report else []
     return any(guest.name in item and package in item for item in items)
 
 

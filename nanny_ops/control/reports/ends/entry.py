@@ -142,8 +142,7 @@ def of_targets(
     proposed = {hold.order_id for hold in hold_list.proposals(tx, [subject.team_id], now) if not held.items()}
     behind, intended = arrears.behind(tx, subject, targets), results.intended(tx, subject)
     unpatched = schedule_cover.unpatched_by_choice(tx, subject.team_id, now)
-    is_rollout = subject.parent is not None and subject.parent.kind == "rollout"
-    causes = {target.name for target in rollout_halt.causes(tx, subject.parent_id)} if is_rollout else set()
+    causes = _causes_of_halt(tx, subject, targets)
     entries = []
     for judged in targets:
         key = judged.target, judged.name
@@ -186,6 +185,17 @@ def of_targets(
             )
         )
     return entries
+
+
+def _causes_of_halt(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -> set[str]:
+    """Return the names of the targets whose failure has halted the run."""
+    if (parent := subject.parent) is None:
+        return set()
+    if parent.kind == "rollout":
+        return {target.name for target in rollout_halt.causes(tx, parent.id)}
+    # A maintenance also halts for a migration or a cluster check, which the item of the node does not describe.
+    failed = [item for item in targets if item.order_id and verdict_of(item).is_at_least("failed")]
+    return {item.name for item in failed if subject.state == "halted" and item.order_id in parent.reason}
 
 
 def _was_rolled_back(target: ReportTarget) -> bool:

@@ -197,7 +197,7 @@ def test_a_rollback_is_told_once_with_its_cause_and_what_follows(site: Site, siz
     fleet.publish("cart", breaks=("shop",))
     sent = night(site, fleet)
     keep(f"rollback-{size}", sent, fleet)
-    assert [sent[-1]["body"].count(text) for text in ("- shop", "No module named", "Next: ")] == [1, 1, 1]
+    assert [sent[-1]["body"].count(text) for text in ("- shop", "No module named", "Planned: ")] == [1, 1, 1]
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -224,7 +224,7 @@ def test_the_week_after_a_rollback_names_the_held_version_and_its_release(site: 
     fleet.run(0)
     sent = mails(site, fleet)[len(earlier) :]
     keep("held-back-7", sent, fleet)
-    assert "cart 2 held back" in sent[-1]["title"]
+    assert "cart 2 held" in sent[-1]["title"]
     assert "hold remove 'cart 2'" in sent[-1]["body"]
 
 
@@ -253,7 +253,7 @@ def test_a_held_security_fix_raises_no_alarm_until_it_is_overdue(site: Site) -> 
     fleet.run(0)
     assert "with security updates left" in mails(site, fleet)[0]["title"]
     assert status(fleet)[0].startswith("Security updates for 1 guest")
-    assert "Held back for more than 30 days: libpq5." in fleet.morning_report()
+    assert "Held: libpq5, for more than 30 days" in fleet.morning_report()
 
 
 def test_the_security_fix_of_an_excluded_guest_is_a_problem_once_it_is_overdue(site: Site) -> None:
@@ -298,7 +298,7 @@ def test_an_update_that_only_waits_for_a_hold_raises_no_alarm_while_that_lasts(s
     assert fleet.guests["db1"].has[waiting] == 1
     assert mails(site, fleet) == []
     assert status(fleet) == []
-    assert "On hold as you chose" in fleet.morning_report()
+    assert "Held by an admin" in fleet.morning_report()
     assert "Nothing needs attention in this run." in fleet.morning_report()
     is_fix = waiting.startswith("lib")
     assert (waiting in held_for_cves(fleet, "lxc:100")) == is_fix

@@ -24,7 +24,7 @@ from tests.unit.control.schedules.test_tries import ALL, BreaksAtBoot
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 
-ATTENTION, HELD = "Needs attention", "Held back"
+ATTENTION, ROLLED_BACK, HELD = "Needs attention", "Rolled back", "Held back"
 RESTORE = "pct restore 101 local:backup/vzdump-lxc-101.tar.zst --force"
 LOSSES = f"That destroys {', '.join(f'the volume mp{number}' for number in range(30))} and its snapshots."
 
@@ -84,20 +84,24 @@ def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
 @pytest.mark.parametrize(
     ("traits", "heading", "told"),
     [
-        ({}, HELD, "It runs as before. It got 7 updates, with 2 security fixes."),
-        ({"names_suspects": False}, HELD, "3 rollbacks, which have discarded the data written in 2"),
-        ({"needs": {"a": "shop"}}, HELD, "No module named 'basket'"),
-        ({"packages": ["shop"]}, HELD, "It runs as before. No update was installed."),
-        ({"guilty": "", "stops_at": {("shop", 2): False}}, HELD, "The installation of shop 2 fails."),
-        ({"kind": Flaky, "names_suspects": False}, "Patched", "nothing is held back"),
-        ({"guilty": "libssl"}, ATTENTION, "Security fixes not installed: libssl."),
-        ({"needs": {"libxml": "shop"}}, ATTENTION, "Security fixes not installed: libxml."),
-        ({"intake": [Intake(kind="mail")]}, ATTENTION, "It takes mail: check"),
-        ({"intake": [Intake(kind="mail")], "names_suspects": False}, ATTENTION, "no try that is likely to fail"),
-        ({"rollbacks": 3, "names_suspects": False}, ATTENTION, "The next run goes on"),
-        ({"kind": LosesByItself}, ATTENTION, "its updates are not the cause"),
-        ({"kind": BreaksAtBoot, "guilty": ""}, HELD, "there is nothing else to do."),
-        ({"kind": BreaksAtBoot, "guilty": "", "takes_pins": False}, ATTENTION, "the harm shows only at a reboot"),
+        ({}, ROLLED_BACK, "7 other updates, including 2 security updates"),
+        ({"names_suspects": False}, ROLLED_BACK, "UTC were discarded"),
+        ({"needs": {"a": "shop"}}, ROLLED_BACK, "No module named 'basket'"),
+        ({"packages": ["shop"]}, ROLLED_BACK, "no updates"),
+        ({"guilty": "", "stops_at": {("shop", 2): False}}, HELD, "shop 2 (confirmed: the installation failed)"),
+        ({"kind": Flaky, "names_suspects": False}, ROLLED_BACK, "no update is held"),
+        ({"guilty": "libssl"}, ATTENTION, "security updates: libssl"),
+        ({"needs": {"libxml": "shop"}}, ATTENTION, "security updates: libxml"),
+        ({"intake": [Intake(kind="mail")]}, ATTENTION, "received data in the discarded period (mail)"),
+        (
+            {"intake": [Intake(kind="mail")], "names_suspects": False},
+            ATTENTION,
+            "data that another rollback could discard",
+        ),
+        ({"rollbacks": 3, "names_suspects": False}, ATTENTION, "the next run continues the search"),
+        ({"kind": LosesByItself}, ATTENTION, "still failing after a rollback"),
+        ({"kind": BreaksAtBoot, "guilty": ""}, ROLLED_BACK, "enter that data again"),
+        ({"kind": BreaksAtBoot, "guilty": "", "takes_pins": False}, ATTENTION, "the failure appears only at a reboot"),
     ],
 )
 def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(
@@ -118,7 +122,8 @@ def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(
         assert report.summary[0].items == [item]  # not wiki, which only leaves the suspect
     else:
         assert report.severity == "warning"
-        assert item.advice.startswith("Nothing to do." if "stops_at" in traits else "If it received data in the lost")
+        assert item.advice.startswith("Check whether the guest received data") == item.has_data_loss
+        assert item.has_data_loss == ("stops_at" not in traits)
 
 
 def test_a_broken_guest_comes_first_with_its_whole_way_back_also_a_week_later(site: Site) -> None:
@@ -142,7 +147,7 @@ def test_a_broken_guest_comes_first_with_its_whole_way_back_also_a_week_later(si
 def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -> None:
     fleet = make(site, scapegoat="libssl")
     sent = night(site, fleet)
-    assert sent[-1]["title"] == "web: 2 patched, shop 2 held back"
+    assert sent[-1]["title"] == 'Patch run "web": 1 guest rolled back, then updated; 1 more updated'
     assert status(fleet) == []
     tries = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries
 
@@ -153,7 +158,7 @@ def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -
     for text in fleet.database.read_now(shown):
         assert "No module named" in text
         assert "shop 2" in text
-        assert "Suspect: libssl" not in text
+        assert "Cause: libssl" not in text
 
 
 def test_an_order_calls_a_proven_suspect_the_cause(site: Site) -> None:
@@ -162,8 +167,7 @@ def test_an_order_calls_a_proven_suspect_the_cause(site: Site) -> None:
     first = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries[0]
     patch = fleet.database.read_now(lambda tx: order_store.find(tx, first.order_id))
     lines = fleet.database.read_now(lambda tx: patch_story.of(tx, patch, patch_verdict.of(patch)).headlines())
-    assert lines[-2] == "The cause is shop 2, proven by tests on the guest."
-    assert "Suspect" not in " ".join(lines)
+    assert [line for line in lines if line.startswith("Cause: ")] == ["Cause: shop 2 (confirmed)"]
 
 
 def test_the_clients_of_an_earlier_try_are_not_forgotten(site: Site) -> None:
@@ -226,8 +230,8 @@ def test_later_reports_repeat_a_loss_while_it_lasts(site: Site, kind: type, guil
 def test_tries_without_a_check_do_not_say_how_the_guest_runs(site: Site) -> None:
     fleet = make(site, kind=Unchecked)
     night(site, fleet)
-    assert "It got 7 updates" in fleet.morning_report()
-    assert "runs as before" not in fleet.morning_report()
+    assert "Installed: 7 other updates" in fleet.morning_report()
+    assert "healthy" not in fleet.morning_report()
 
 
 def test_a_guest_that_broke_after_its_tries_is_not_said_to_work(site: Site) -> None:
@@ -238,9 +242,9 @@ def test_a_guest_that_broke_after_its_tries_is_not_said_to_work(site: Site) -> N
     fleet.publish("a", breaks=("shop",))
     fleet.order("shop")
     item = fleet.last_report().summary[0].items[0]
-    assert item.status.startswith("needs repair, patched")
+    assert item.status.startswith("needs repair; rolled back, then updated")
     assert item.advice.count("--accept-loss") == 1
-    assert "It runs as before" not in fleet.morning_report()
+    assert "Status: healthy" not in fleet.morning_report()
 
 
 def test_the_data_of_a_report_names_a_broken_guest_whose_patch_has_succeeded(site: Site) -> None:
@@ -259,4 +263,4 @@ def test_a_search_is_not_said_to_go_on_while_runs_skip_its_guest(site: Site) -> 
     fleet.guests["shop"].has_snapshots = False
     fleet.publish("a", breaks=("shop",))
     fleet.order("shop")
-    assert "The next run goes on" not in fleet.morning_report()
+    assert "the next run continues the search" not in fleet.morning_report()

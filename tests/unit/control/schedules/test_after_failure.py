@@ -1,5 +1,6 @@
 """After a failure the careful nights go on: they hold back what broke, and leave out the guest that needs repair."""
 
+import re
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 
@@ -50,12 +51,12 @@ def test_a_canary_that_its_own_package_breaks_delays_no_other_guest(fleet: Packa
     assert (fleet.begun()[0], fleet.pending()) == ("shop", {"shop": [*LIBS, "shop"]})
     assert commands(fleet) == ["nanny-ops hold add shop --guest 100 --reason '2 was rolled back on shop' --days 7"]
     assert "Held by nanny-ops: shop 2 on shop." in described(fleet)
-    assert (first.count("Suspect"), "the next run holds back shop 2" in first) == (1, True)
+    assert (first.count("Cause: shop 2"), "Held: shop 2, until" in first) == (1, True)
     reports = [fleet.night(), fleet.night()]
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)
-    assert all("Suspected of having broken it: shop 2." in text for text in reports)
+    assert all("Cause: shop 2 (suspected)" in text for text in reports)
     fleet.publish("shop")
-    assert "held back" not in fleet.night().lower()
+    assert "held" not in fleet.night().lower()
     assert (fleet.pending(), fleet.guests["shop"].kept) == ({}, set())
 
 
@@ -67,14 +68,14 @@ def test_the_report_of_a_security_only_schedule_leaves_out_a_suspect_that_it_wou
     fleet.run(600)
     fleet.schedule(policy={"security_only": True})
     fleet.guests["shop"].broken_by = set()
-    assert "held back" not in fleet.night().lower()
+    assert "held" not in fleet.night().lower()
 
 
 def test_run_after_a_halt_picks_a_new_canary_and_the_failed_guest_last(fleet: PackagedFleet) -> None:
     fleet.publish("shop", breaks=("shop",))
     fleet.guests["shop"].names_suspects = False
     fleet.schedule()
-    assert "The next run of its schedule goes on" in fleet.night()
+    assert "the next scheduled run patches the remaining guests" in fleet.night()
     assert (fleet.runs()[0].result, fleet.begun()) == ("halted", ["shop"])
     assert [command.split()[3] for command in commands(fleet)] == ["shop"]
     fleet.night()
@@ -88,7 +89,7 @@ def test_a_version_that_broke_the_canary_reaches_no_other_guest(fleet: PackagedF
     fleet.publish("libssl", breaks=tuple(fleet.guests))
     fleet.schedule()
     text = fleet.night()
-    assert "having broken shop, so it is not installed on wiki, mail, db" in text
+    assert "libssl 3: held on wiki, mail, db Cause: this update is suspected of having broken shop" in text
     assert commands(fleet) == ["nanny-ops hold add libssl --reason '3 was rolled back on shop' --days 7"]
     fleet.night()
     assert fleet.pending() == {name: ["libssl"] for name in fleet.guests}
@@ -104,9 +105,9 @@ def test_a_version_at_which_dpkg_stopped_is_named_and_held_but_only_once_while_h
         guest.stops_at["libssl", 3] = is_unpacked
     fleet.schedule()
     text = fleet.night()
-    assert 'The installation stopped at libssl. libssl said: "no such table" Suspect: libssl 3 (certain' in text, text
-    assert "Next: the next run holds back libssl 3" in text
-    assert ("'--repair' then finishes" in text) == is_unpacked
+    assert "Log: no such table (libssl) Cause: libssl 3 (confirmed: the installation failed)" in text, text
+    assert "Held: libssl 3, until" in text
+    assert ("--repair' to finish the installation" in text) == is_unpacked
     assert all("libssl" in fleet.pending()[name] for name in fleet.guests if name != "shop")
     assert ("held for one run only" in text) == is_unpacked
     assert ("stopped at" in fleet.night()) == is_unpacked
@@ -158,8 +159,8 @@ def test_bisection_on_a_single_guest_finds_the_breaking_package(
     held = fleet.pending()["only"]
     assert culprit in held
     assert len(guest.rollbacks) <= MAX_FAILURES
-    assert held == [culprit] or (len(held) == 2 and "the search has ended" in reports[-1])
-    assert all("updates held back" in text or "the next run holds back" in text for text in reports)
+    assert held == [culprit] or (len(held) == 2 and "the search was abandoned" in reports[-1])
+    assert all("Held: " in text for text in reports)
 
 
 def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database, now: datetime) -> None:
@@ -169,7 +170,7 @@ def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database,
         fleet.publish("app", breaks=("only",))
         text = fleet.night()
     assert (len(fleet.guests["only"].rollbacks), len(fleet.guests["only"].kept)) == (MAX_FAILURES + 1, 1)
-    assert "until you find the cause and run 'nanny-ops patch 100'" in text
+    assert "find the cause, then run 'nanny-ops patch only'" in text
     fleet.publish("app")
     fleet.start(**careful.terms({}))
     fleet.run(600)
@@ -187,16 +188,16 @@ def test_a_broken_guest_and_its_partner_are_left_out_until_it_is_healthy(databas
     fleet.publish("app", breaks=("web1",))
     fleet.schedule()
     first = fleet.night()
-    assert "leaves it out until it is repaired" in first, first
-    assert ": left out" not in first, first
+    assert "later runs skip this system until it is repaired" in first, first
+    assert ": skipped" not in first, first
     fleet.publish("libxml")
     text = fleet.night()
     assert fleet.pending() == {"web1": ["libxml"], "web2": ["libssl", "libxml"]}
     assert "app.service has failed" in text
-    assert "It gets no updates until you repair it, which each run checks" in text
+    assert "each run checks the health, and installs no updates until the fault is repaired" in text
     assert "web1, another member of service-web, needs attention" in text
     fleet.guests["web1"].is_healthy = True
-    assert "left out" not in fleet.night().lower()
+    assert not re.search("skipped|could not be patched", fleet.night().lower())
     assert fleet.pending() == {}
 
 
@@ -277,10 +278,11 @@ def test_the_first_report_says_what_the_next_run_does(fleet: PackagedFleet) -> N
     fleet.publish("shop", breaks=("shop",))
     fleet.schedule()
     assert (
-        "rolled back Before the rollback: app.service has failed. "
-        "Suspect: shop 2 (possible: it owns the failing service). "
-        "Next: the next run holds back shop 2, and installs the 3 other updates."
-    ) in fleet.night()
+        "Failure: before the rollback: app.service has failed "
+        "Cause: shop 2 (possible: the failed service belongs to the package) "
+        "Held: shop 2, until a newer version is available"
+    ) in (text := fleet.night())
+    assert "Planned: the next run installs the other updates" in text
 
 
 def test_without_a_suspect_from_the_node_the_report_names_what_no_other_guest_has(fleet: PackagedFleet) -> None:
@@ -290,7 +292,7 @@ def test_without_a_suspect_from_the_node_the_report_names_what_no_other_guest_ha
     fleet.night()
     fleet.publish("shop", "libxml", breaks=("shop",))
     fleet.guests["shop"].broken_by.discard(("libxml", 3))
-    assert "Suspect: shop 3 (a guess: no healthy target has that version)." in fleet.night()
+    assert "Cause: shop 3 (a guess: no healthy" in fleet.night()
 
 
 def test_a_package_that_was_blamed_wrongly_is_installed_once_the_real_cause_is_held_back(
@@ -353,10 +355,10 @@ def test_the_night_after_a_broken_clone_holds_the_suspect_back_and_installs_the_
     fleet.schedule(policy={"rehearse": True})
     first = fleet.night()
     assert "Each is tested on a clone first" in described(fleet)
-    for text in ("On the clone: app.service has failed.", "Suspect: shop 2", "the next run holds back shop 2"):
+    for text in ("on the clone: app.service has failed", "Cause: shop 2", "Held: shop 2, until"):
         assert text in first
     assert "broke its clone." in described(fleet)
-    assert "The rehearsal proves nothing about sync." in fleet.night()
+    assert "the rehearsal could not test sync" in fleet.night()
     assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
 
 

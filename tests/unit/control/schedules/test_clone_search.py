@@ -76,12 +76,12 @@ def test_the_only_guest_gets_all_but_the_guilty_package_in_the_same_night(
     fleet.night()
     shop = fleet.guests["shop"]
     assert (fleet.pending(), len(shop.rollbacks), len(shop.tries)) == ({"shop": ["shop"]}, 1, clones)
-    assert holds(fleet) == {"shop": "It is proven on a clone to have broken shop."}
-    assert all("The cause is shop 2, proven on a clone." in advice(fleet, job) for job in patches(fleet))
-    assert "The cause is shop 2, proven on a clone." in fleet.night()
+    assert holds(fleet) == {"shop": "It broke shop (confirmed on a clone)."}
+    assert all("Cause: shop 2 (confirmed on a clone)" in advice(fleet, job) for job in patches(fleet))
+    assert "Cause: shop 2 (confirmed on a clone)" in fleet.night()
     assert (len(shop.rollbacks), len(shop.tries)) == (1, clones)
     fleet.publish("shop")
-    assert "proven" not in fleet.night()
+    assert "confirmed" not in fleet.night()
     assert (fleet.pending(), shop.kept) == ({}, set())
 
 
@@ -94,12 +94,14 @@ def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_upda
     fleet.run(6 * HOUR)
     report = fleet.last_report()
     (entry,) = [item for section in report.summary for item in section.items if item.name == "shop"]
-    assert (report.title, report.severity) == ("web: 1 patched, shop 2 held back", "warning")
-    assert entry.lines[0].startswith("It runs as before. It got 20 updates")
-    assert entry.lines[1:] == [
-        "Before the rollback: app.service has failed.",
-        "The cause is shop 2, proven on a clone. It is held back until there is a newer version.",
-        "Data written in the 95 seconds between the snapshot and the rollback is lost.",
+    assert (report.title, report.severity) == ('Patch run "web": 1 guest rolled back, then updated', "warning")
+    assert entry.lines == [
+        "Status: healthy",
+        "Failure: before the rollback: app.service has failed",
+        "Cause: shop 2 (confirmed on a clone)",
+        "Data loss: changes made from 2026-01-31 03:00:00 to 03:01:35 UTC were discarded",
+        "Installed: 20 other updates",
+        "Held: shop 2, until a newer version is available",
     ]
     events = select(core_tables.events.c.payload).where(core_tables.events.c.kind == "patch.ended")
     ended = [row[0]["record"] for row in database.read_now(lambda tx: tx.connection.execute(events).all())]
@@ -116,7 +118,7 @@ def test_the_other_guests_follow_the_canary_and_get_its_innocent_suspect_but_not
 ) -> None:
     fleet = broken_by_shop(database, now, "wiki", "mail", scapegoat="pkg13")
     fleet.schedule()
-    assert "It is proven on a clone to have broken shop, so it is not installed on wiki, mail" in fleet.night()
+    assert "held on wiki, mail Cause: this update broke shop (confirmed on a clone)" in fleet.night()
     assert fleet.begun() == ["shop", "shop", "wiki", "mail"]
     assert fleet.pending() == {name: ["shop"] for name in fleet.guests}
 
@@ -125,23 +127,23 @@ def test_a_schedule_that_rehearses_finds_the_cause_without_any_rollback(database
     fleet = broken_by_shop(database, now, scapegoat="pkg03")
     fleet.schedule(policy={"rehearse": True})
     text = fleet.night()
-    assert "On the clone: app.service has failed." in text
+    assert "on the clone: app.service has failed" in text
     assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
-    assert holds(fleet) == {"shop": "It breaks a clone of shop, which has no network."}
+    assert holds(fleet) == {"shop": "It broke a clone of shop, which has no network."}
     for said in (text, *(advice(fleet, job) for job in patches(fleet)), fleet.night()):
-        assert "The update to shop 2 breaks a clone, which has no network." in said
-        assert "proven" not in said
+        assert "shop 2 (broke a clone, which has no network)" in said
+        assert "confirmed" not in said
 
 
 @pytest.mark.parametrize("newer", [[], ["pkg01"]], ids=["alone", "with a newer update"])
-@pytest.mark.parametrize(("has_clones", "proof"), [(True, "on a clone"), (False, "by tests")])
+@pytest.mark.parametrize(("has_clones", "proof"), [(True, "confirmed on a clone"), (False, "confirmed")])
 def test_a_proof_outlasts_a_failed_rehearsal_of_the_same_version(
     database: Database, now: datetime, has_clones: bool, proof: str, newer: list[str]
 ) -> None:
     fleet = broken_by_shop(database, now, has_clones=has_clones)
     fleet.schedule(searches=True)
     fleet.night()
-    proven = {"shop": f"It is proven {proof} to have broken shop."}
+    proven = {"shop": f"It broke shop ({proof})."}
     assert holds(fleet) == proven
     harm = fleet.history("shop").harm
 
@@ -174,10 +176,11 @@ def test_the_proof_goes_by_what_the_clones_have_installed(
     fleet.schedule()
     fleet.night()
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": left}, 1)
-    expected = dict.fromkeys(guilty, "It is proven on a clone to have broken shop.")
+    expected = dict.fromkeys(guilty, "It broke shop (confirmed on a clone).")
     if needs.get("shop") in guilty:  # no try can tell the two apart
         expected = {
-            name: f"It comes only together with {needs[name]}, and one of them has broken shop." for name in guilty
+            name: f"It can only be installed together with {needs[name]}, and one of these updates broke shop."
+            for name in guilty
         }
     assert holds(fleet) == expected
 
@@ -185,10 +188,10 @@ def test_the_proof_goes_by_what_the_clones_have_installed(
 @pytest.mark.parametrize(
     ("traits", "clones", "why"),
     [
-        ({"clone_loses": ""}, 1, "A clone with all its updates stayed healthy."),
-        ({"clone_loses": "other.service"}, 1, "A clone failed in another way: other.service has failed."),
-        ({"clone_lacks": SERVICE}, 1, "A clone proves nothing about app.service."),
-        ({"has_clones": False}, 0, "It is privileged."),
+        ({"clone_loses": ""}, 1, "a clone with all its updates stayed healthy"),
+        ({"clone_loses": "other.service"}, 1, "a clone failed in another way: other.service has failed"),
+        ({"clone_lacks": SERVICE}, 1, "a clone proves nothing about app.service"),
+        ({"has_clones": False}, 0, "it is privileged"),
     ],
 )
 def test_without_a_clone_that_fails_alike_the_next_night_holds_the_suspect_back(
@@ -198,10 +201,10 @@ def test_without_a_clone_that_fails_alike_the_next_night_holds_the_suspect_back(
     fleet.schedule()
     text, shop = fleet.night(), fleet.guests["shop"]
     assert (fleet.begun(), len(shop.tries), fleet.pending()) == (["shop"], clones, {"shop": ALL})
-    for words in (": 1 rolled back", "Suspect: shop 2 (possible", f"The search on clones has ended early. {why}"):
+    for words in (": 1 guest rolled back", "Cause: shop 2 (possible", f"search on clones ended early: {why}"):
         assert words in text
     assert holds(fleet) == {"shop": "It is suspected of having broken shop."}
-    assert "proven" not in text + fleet.night()
+    assert "confirmed" not in text + fleet.night()
     assert (fleet.pending(), len(shop.rollbacks)) == ({"shop": ["shop"]}, 1)
 
 
@@ -239,7 +242,7 @@ def test_a_stop_or_the_end_of_the_window_leaves_the_narrowed_search_to_the_next_
     target = fleet.targets(rollout)["shop"]
     assert (target.state, target.outcome, list(target.orders)) == ("failed", "rolled_back", ["patch"])
     assert (fleet.begun(), len(shop.tries)) == (["shop"], 2)
-    assert "the next run holds back pkg03 2, shop 2, and" in advice(fleet, patches(fleet)[0])
+    assert "Held: pkg03 2, shop 2, until" in advice(fleet, patches(fleet)[0])
     if "abort" in fleet.get(rollout).actions:
         fleet.act(rollout, "abort")
     for _ in range(2):
@@ -255,7 +258,7 @@ def test_a_try_whose_agent_stays_away_leaves_the_guest_as_failed_as_it_was(datab
     fleet.run(12 * HOUR)
     target = fleet.targets(rollout)["shop"]
     assert (target.state, target.outcome, list(target.orders)) == ("failed", "rolled_back", ["patch"])
-    assert "has ended early" in advice(fleet, patches(fleet)[0])
+    assert "the search on clones ended early" in advice(fleet, patches(fleet)[0])
 
 
 def test_a_second_patch_that_fails_as_no_clone_did_is_not_searched_again(database: Database, now: datetime) -> None:
@@ -387,4 +390,4 @@ def test_a_failure_after_the_reboot_is_searched_too(database: Database, now: dat
     fleet.run()
     target = fleet.targets(rollout)["shop"]
     assert (target.state, fleet.pending(), fleet.begun("rollback")) == ("succeeded", {"shop": ["shop"]}, ["shop"])
-    assert "was rolled back. Data written in the" in target.verdict.lines()[0]
+    assert target.verdict.record().values("data_loss")

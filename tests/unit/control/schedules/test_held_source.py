@@ -55,14 +55,14 @@ def said(line: str) -> str:
 
 
 def test_a_release_names_the_rest_of_its_source_and_keeps_the_proof(sim: PackagedFleet) -> None:
-    assert "by tests to have broken shop, together with libweb." in said("hold show libweb-common")
+    assert "broke shop (confirmed), together with libweb" in said("hold show libweb-common")
     assert "together" not in said("hold show cart")
     tries = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
     passed = next(one for one in tries if one.result == "passed")
 
     def causes() -> list[str]:
         return [
-            re.findall("The cause is .*?proven", said(f"patch show {one.order_id}"))[0] for one in (tries[0], passed)
+            re.findall(r"Cause: .*?\(confirmed", said(f"patch show {one.order_id}"))[0] for one in (tries[0], passed)
         ]
 
     before = causes()
@@ -125,8 +125,8 @@ def test_a_dry_run_marks_the_held_updates_and_they_stay_not_installed(target: st
 
 
 def test_a_pin_is_not_called_a_hold_or_a_choice(sim: PackagedFleet) -> None:
-    assert "Pinned or held in the package manager: libms (1 security fix)" in sim.morning_report()
-    assert "as you chose" not in sim.morning_report()
+    assert "Pinned or held in the package manager: libms (1 security update)" in sim.morning_report()
+    assert "Held by an admin" not in sim.morning_report()
     assert "libweb-common 2 (shop) pinned libms (shop)" in said("status")
     with pytest.raises(NotFound, match="package manager of shop"):
         said("hold remove libms")

@@ -103,9 +103,9 @@ def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
     first = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries[0].order_id
     advice = " ".join(fleet.get(f"/api/patches/{first}").json()["advice"])
     for text in (advice, words_of(console.get(f"/console/orders/{first}"))):
-        assert "this order need not be repeated" in text
-        assert ("It takes mail: check whether any arrived" in text) == takes_mail
-        assert "Still held back: cart 2." in text
+        assert "this task need not be repeated" in text
+        assert ("received data in the discarded period (mail)" in text) == takes_mail
+        assert "still held: cart 2" in text
         assert "start the task again" not in text
     assert "that patch has succeeded" in console.get(f"/console/orders/{first}").text
 

@@ -228,9 +228,9 @@ def test_version_that_dpkg_refuses_is_called_neither_installed_nor_harmful(datab
     fleet = Untested(database, now)
     fleet.guests["shop"].stops_at["app", 2] = False
     fleet.schedule(searches=True)
-    assert "no canary had that version: libc6." in fleet.night()
-    assert "The installation of app 2 fails." in fleet.night()
-    assert fleet.suspects()["app"].charge == "has failed to install on shop"
+    assert "no canary tested: libc6" in fleet.night()
+    assert "app 2 (confirmed: the installation failed)" in fleet.night()
+    assert fleet.suspects()["app"].charge == "failed to install on shop"
 
 
 def test_version_that_dpkg_refuses_on_the_canary_is_tested_by_another(database: Database, now: datetime) -> None:

@@ -115,10 +115,11 @@ def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
     report = fleet.night()
     search = fleet.targets(fleet.runs()[0].rollout_id)["shop"].verdict.search
     assert (fleet.pending(), [one.name for one in search.held]) == ({"shop": [guilty]}, [guilty])
-    assert f"It runs as before. It got {len(guest.has) - 1} updates" in report
-    assert "there is nothing else to do." in report
+    assert "Status: healthy" in report
+    assert f"Installed: {len(guest.has) - 1} other updates" in report
+    assert "NEEDS ATTENTION" not in report
     (reported,) = fleet.last_report().targets
-    assert bare(guilty) in report.partition("The cause is ")[2].partition(", proven")[0]
+    assert bare(guilty) in report.partition("Cause: ")[2].partition(" (confirmed)")[0]
     assert "is not updated" not in report  # neither an innocent application, nor the guilty one a second time
     assert reported.facts.get("images_held", []) == ([bare(guilty)] if guilty.startswith("image:") else [])
     report = fleet.night()

@@ -174,8 +174,8 @@ def assert_all_agree(lab: Homelab, admin: Terminal | Browser, expected: NextRun)
     admin.assert_status(expected)
     last = admin.report()
     assert f"Next run: {expected.start:%a} {expected.start.day} {expected.start:%b, %H:%M} UTC" in last
-    assert bool(re.search(f"(holds back|having broken it:) {SUSPECT}", last)) == expected.holds_suspect
-    assert guests_in(r"([a-z, ]+):? security updates pending See why", last) <= expected.patched
+    assert bool(re.search(f"Held:? {SUSPECT}", last)) == expected.holds_suspect
+    assert guests_in(r"([a-z, ]+):? security updates pending", last) <= expected.patched
     with lab.undone_afterwards():
         assert_night(lab, admin, expected)
 
@@ -190,10 +190,10 @@ def assert_night(lab: Homelab, admin: Terminal | Browser, expected: NextRun) -> 
     behind = {name: ["libssl"] for name in expected.left_alone | expected.excluded}
     assert lab.pending() == behind | ({"shop": ["cart"]} if expected.holds_suspect else {})
     night = admin.report()
-    assert f"week: {len(expected.patched)} patched" in night
+    assert f'"week": {len(expected.patched)} guests updated' in night
     assert guests_in(r"Left alone:([a-z, ]+)", night) == expected.left_alone
     assert guests_in(r"Not selected:([a-z, ]+)", night) == expected.excluded
-    assert (f"Suspected of having broken it: {SUSPECT}" in night) == expected.holds_suspect
+    assert (bool(re.search(rf"Cause:? {SUSPECT} \(suspected\)", night))) == expected.holds_suspect
 
 
 @pytest.fixture
@@ -226,7 +226,7 @@ def terminal(lab: Homelab, order_command: object, monkeypatch: pytest.MonkeyPatc
 def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
     said("schedule add week sat 03:00 --max-rollbacks 1")
     lab.sleep_through(FIRST_NIGHT)
-    assert "week: 1 rolled back, 5 patched" in said("report")
+    assert '"week": 1 guest rolled back; 5 guests updated' in said("report")
     lab.publish_fix()
     assert_all_agree(lab, terminal, AFTER_ROLLBACK)
 
@@ -234,8 +234,8 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
     assert "the vendor updates it" in said("updates")
     assert "the vendor updates it" in said("guest show mail")
     assert "Left alone at present: mail" in terminal.report()
-    assert "On hold as you chose" not in terminal.report()
-    assert "See why" not in terminal.report()
+    assert "Held by an admin" not in terminal.report()
+    assert "to see why" not in terminal.report()
     assert_all_agree(lab, terminal, WITHOUT_MAIL)
 
     assert "No longer patched: dns." in said("schedule change week --exclude-guest 101")
@@ -256,9 +256,9 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
 
     assert SUSPECT in said("patch shop --yes")
     assert lab.guests["shop"].has == {"libssl": 3, "cart": 1}
-    assert "still lacks" not in terminal.report()
-    assert "A later patch has passed on shop." in terminal.report()
-    assert f"(held back: {SUSPECT})" in said("report")
+    assert "undone by the rollback" not in terminal.report()
+    assert "A later patch succeeded on shop." in terminal.report()
+    assert f"(held: {SUSPECT})" in said("report")
     assert "shop" not in said("rollout list --wide")
     assert '"shop"' in said("rollout list --json")
     lab.publish_fix()
@@ -298,7 +298,7 @@ def test_the_second_week_in_the_console(lab: Homelab, console: TestClient) -> No
     )
     browser.schedule = press(console, preview, "Add schedule").url.path
     lab.sleep_through(FIRST_NIGHT)
-    assert "week: 1 rolled back, 5 patched" in browser.report()
+    assert '"week": 1 guest rolled back; 5 guests updated' in browser.report()
     assert "Its last patch was rolled back: app.service has failed." in browser.read("/console/guests/guest-104")
     lab.publish_fix()
     assert_all_agree(lab, browser, AFTER_ROLLBACK)

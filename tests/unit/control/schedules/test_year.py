@@ -67,8 +67,8 @@ def test_a_year_without_an_admin_leaves_all_healthy_guests_patched(database: Dat
     assert "blocked" not in fleet.states()
     assert [name for name, guest in guests.items() if not guest.is_healthy] == ["media"]
     assert list(fleet.pending()) == ["media"]
-    assert "Next: each later run leaves it out until it is repaired." in reports[27]
-    assert all(re.search(r"media \(.*?\): left out", text) for week, text in reports.items() if week > 27)
+    assert "later runs skip this system until it is repaired" in reports[27]
+    assert all(re.search(r"media \(.*?\): [a-z ,]*skipped", text) for week, text in reports.items() if week > 27)
     for name, guest in guests.items():
         tries = Counter(version for patch in guest.rollbacks for version in guest.broken_by & set(patch.items()))
         # Where the agent names no suspect, finding the cause takes further tries.
