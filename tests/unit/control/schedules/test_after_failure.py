@@ -208,7 +208,7 @@ def test_a_guest_whose_check_fails_is_no_canary(fleet: PackagedFleet, after_fail
     fleet.schedule(after_failure=after_failure)
     fleet.night()
     assert (fleet.begun()[0], fleet.pending(), fleet.runs()[0].result[:7]) == ("wiki", {}, "partial")
-    assert "In doubt: shop. Its last patch did not succeed (partial)" in described(fleet)
+    assert "Recently failed: shop. Its last patch did not succeed (partial)" in described(fleet)
 
 
 def test_a_rollout_that_an_admin_has_halted_still_blocks(fleet: PackagedFleet) -> None:
@@ -367,7 +367,7 @@ def test_the_preview_of_a_rehearsal_names_the_targets_that_have_no_clone(fleet: 
     fleet.schedule(policy={"rehearse": True})
     shown = fleet.show()
     warnings = fleet.database.read_now(lambda tx: schedule_view.with_forecast(tx, shown, fleet.now)).warnings
-    assert "db: Only containers are rehearsed. It is not patched." in warnings
+    assert "db: Only containers are rehearsed. The guest is not patched." in warnings
 
 
 @pytest.mark.parametrize(

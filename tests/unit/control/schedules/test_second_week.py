@@ -111,8 +111,8 @@ class Terminal:
         text = said("schedule preview week")
         assert start_in(text) == expected.start
         assert guests_in(r"To patch[^:]*:([^.]*)", text) == expected.patched
-        assert guests_in(r"Left alone:([^.]*)", text) == expected.left_alone
-        assert guests_in(r"Left out:([^.]*)", text) == expected.excluded
+        assert guests_in(r"Not patched by nanny-ops:([^.]*)", text) == expected.left_alone
+        assert guests_in(r"Skipped:([^.]*)", text) == expected.excluded
         assert (f"{SUSPECT} on shop" in text) == expected.holds_suspect
 
     def assert_status(self, expected: NextRun) -> None:
@@ -153,14 +153,14 @@ class Browser:
         text = self.read(self.schedule)
         assert start_in(text) == expected.start
         assert guests_in(r"(\w+) pve\d patch", text) == expected.patched
-        assert guests_in(r"(\w+) pve\d left alone", text) == expected.left_alone
-        assert guests_in(r"(\w+) pve\d left out", text) == expected.excluded
-        assert (f"Held back: {SUSPECT}" in text) == expected.holds_suspect
+        assert guests_in(r"(\w+) pve\d excluded or unsupported", text) == expected.left_alone
+        assert guests_in(r"(\w+) pve\d skipped", text) == expected.excluded
+        assert (f"Held: {SUSPECT}" in text) == expected.holds_suspect
 
     def assert_status(self, expected: NextRun) -> None:
         text = self.read("/console")
         assert f"Next run {expected.start:%b %-d %a %H:%M} UTC · week" in text
-        assert sum(map(int, re.findall(r"\b(\d+) left alone", text))) == len(expected.left_alone)
+        assert sum(map(int, re.findall(r"\b(\d+) excluded or unsupported", text))) == len(expected.left_alone)
         assert guests_in(r"All guests except([^·]*)", self.read("/console/schedules")) == expected.excluded
         assert (SUSPECT in self.read("/console/holds")) == expected.holds_suspect
 
@@ -175,7 +175,7 @@ def assert_all_agree(lab: Homelab, admin: Terminal | Browser, expected: NextRun)
     last = admin.report()
     assert f"Next run: {expected.start:%a} {expected.start.day} {expected.start:%b, %H:%M} UTC" in last
     assert bool(re.search(f"Held:? {SUSPECT}", last)) == expected.holds_suspect
-    assert guests_in(r"([a-z, ]+):? security updates pending", last) <= expected.patched
+    assert guests_in(r"([a-z, ]+):? security updates pending Action", last) <= expected.patched
     with lab.undone_afterwards():
         assert_night(lab, admin, expected)
 
@@ -191,7 +191,7 @@ def assert_night(lab: Homelab, admin: Terminal | Browser, expected: NextRun) -> 
     assert lab.pending() == behind | ({"shop": ["cart"]} if expected.holds_suspect else {})
     night = admin.report()
     assert f'"week": {len(expected.patched)} guests updated' in night
-    assert guests_in(r"Left alone:([a-z, ]+)", night) == expected.left_alone
+    assert guests_in(r"Not patched by nanny-ops:([a-z, ]+)", night) == expected.left_alone
     assert guests_in(r"Not selected:([a-z, ]+)", night) == expected.excluded
     assert (bool(re.search(rf"Cause:? {SUSPECT} \(suspected\)", night))) == expected.holds_suspect
 
@@ -233,7 +233,7 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
     said("guest exclude mail --reason 'the vendor updates it'")
     assert "the vendor updates it" in said("updates")
     assert "the vendor updates it" in said("guest show mail")
-    assert "Left alone at present: mail" in terminal.report()
+    assert "Not patched by nanny-ops at present: mail" in terminal.report()
     assert "Held by an admin" not in terminal.report()
     assert "to see why" not in terminal.report()
     assert_all_agree(lab, terminal, WITHOUT_MAIL)
@@ -266,7 +266,7 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
 
     lab.guests["shop"].broken_by.clear()  # the admin has mended its configuration
     said("hold remove cart")
-    assert "In doubt: shop." in said("schedule preview week")
+    assert "Recently failed: shop." in said("schedule preview week")
     assert_all_agree(lab, terminal, RELEASED)
 
     assert_night(lab, terminal, RELEASED)

@@ -245,7 +245,7 @@ def test_after_a_loss_that_outlasts_the_rollback_all_is_installed_and_the_loss_i
     fleet = make("wiki", kind=LosesByItself)
     target = night(fleet)
     assert (target.state, target.needs_repair, fleet.pending(), fleet.suspects()) == ("succeeded", False, {}, {})
-    told = "not the cause of that loss. It got 8 updates, with 2 security fixes. app.service has failed"
+    told = "so the updates are not the cause Failure: app.service has failed Installed: 8 updates, including 2 security"
     assert told in fleet.morning_report()
 
 
