@@ -13,8 +13,9 @@ LABEL_WIDTH = max(map(len, LABELS.values())) + 2
 SHORT_VALUE = 160
 #: The fields that the short form keeps first.
 _MOST_IMPORTANT: tuple[FieldName, ...] = ("data_loss", "failure", "status", "action", "cause", "downgraded", "log")
-#: A cut period or instruction would mislead, so these are whole or absent.
-_NEVER_CUT: tuple[FieldName, ...] = ("data_loss", "action")
+#: A cut period or instruction would mislead, so these are whole or absent. A safeguard may be a restore command
+#: with all that the command destroys.
+_NEVER_CUT: tuple[FieldName, ...] = ("data_loss", "action", "safeguards")
 
 
 def lines(record: ResultRecord, width: int | None = None, indent: str = "") -> list[str]:

@@ -289,7 +289,8 @@ def _of_way_back(report: PatchReport) -> Iterator[VerdictReason]:
     elif shield is not None and shield.kind == "backup" and shield.kept and not shield.removed_since:
         if shield.restore_command:
             advice = (
-                f"To restore the backup, run '{shield.restore_command}' on the guest's node. {shield.restore_losses}"
+                "A backup was taken before the patch; "
+                f"to restore the backup, run '{shield.restore_command}' on the guest's node. {shield.restore_losses}"
             )
         else:
             advice = (

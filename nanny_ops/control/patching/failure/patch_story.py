@@ -91,8 +91,8 @@ def downgrade_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[s
 
 
 def after_rollback(tx: Tx, patch: StoredOrder) -> str:
-    """Return the start of a sentence on a guest whose verdict says that its rollback has succeeded."""
-    return health.AS_BEFORE if health.was_checked(_report_of(tx, patch)) else "The guest is back at its snapshot"
+    """Return the Status value of a guest whose verdict says that its rollback has succeeded."""
+    return "healthy after the rollback" if health.was_checked(_report_of(tx, patch)) else "restored to the snapshot"
 
 
 def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Story:

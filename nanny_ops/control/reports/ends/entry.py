@@ -318,7 +318,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     if patch is not None and verdict.is_restored and verdict.breakage:
         is_outdated = next_steps.is_superseded(tx, patch)
         if not (is_outdated or left_broken.condition_of(tx, patch).may_be_broken):
-            record = record.replacing(status=phrases.value(patch_story.after_rollback(tx, patch)))
+            record = record.replacing(status=patch_story.after_rollback(tx, patch))
     if item.result == Result.ROLLED_BACK and item.security and not is_outdated:
         record = record.adding(pending=f"security updates undone by the rollback: {first_of(item.security, NAMED)}")
     if item.order_id in proposed:

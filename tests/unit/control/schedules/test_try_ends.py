@@ -90,7 +90,7 @@ def test_a_resumed_search_tries_clones_first(database: Database, now: datetime, 
     fleet.allow_rehearsals()
     fleet.run(7 * DAY)
     assert (fleet.pending(), bool(fleet.shop.rollbacks)) == ({"shop": ["shop"]}, not has_clones)
-    assert "It runs as before. It got 2 updates." in fleet.morning_report()
+    assert all(text in fleet.morning_report() for text in ("Status: healthy", "Installed: 2 "))
 
 
 @pytest.mark.parametrize("left", [["shop"], ["b", "shop"]], ids=["boots", "fails at boot"])
