@@ -35,10 +35,15 @@ def attention(entries: Sequence[Entry], halt: ReportItem | None) -> list[ReportI
     items = [own_item.brief(entry) for entry in troubled]
     if halt is not None and halt.record is not None:
         at = next(at for at, entry in enumerate(troubled) if entry.has_halted)
-        halted = result_record.merged(result_record.of(note="this failure halted the run"), halt.record)
-        halted = halted.only("status", "note", "planned", "action")
-        items[at] = items[at].with_record(result_record.merged(items[at].record, halted))
+        items[at] = items[at].with_record(_with_halt(result_record.merged(items[at].record), halt.record))
     return _merged(list(zip(troubled, items, strict=True)))
+
+
+def _with_halt(own: ResultRecord, halt: ResultRecord) -> ResultRecord:
+    if halt.values("status") and not own.values("failure"):  # Status will list the nodes of a maintenance
+        own = own.replacing(status=None, failure=own.values("status"))
+    own = own.adding(note="this failure halted the run")
+    return result_record.merged(own, halt.only("status", "note", "planned", "action"))
 
 
 def rolled_back(entries: Sequence[Entry]) -> list[ReportItem]:

@@ -10,8 +10,6 @@ from nanny_ops.protocol.patch_report import LATENT, PatchReport, ProbeResult, Se
 SERVICES = "services"
 #: All that a healthy watch shows: the target may have no service, one that was not asked, or one that failed before.
 NO_NEW_FAULT = "The health check found no new fault"
-#: Only for a target that :func:`was_checked`, and whose verdict has no loss.
-AS_BEFORE = "It runs as before"
 _DOWN = ("gone", "failed", "crashing")
 
 

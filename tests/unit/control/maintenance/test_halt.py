@@ -151,7 +151,8 @@ def test_a_halt_names_the_newest_place_of_a_guest_that_was_moved_by_hand(site: S
     assert [guest.location for guest in running.nodes[0].guests] == ["pve2"]
     key = site.after(400).id
     shown = site.database.read_now(lambda tx: KIND.to_detail(tx, order_store.find(tx, key), site.now))
-    for told in (admin.mails()[-1], admin.status(), drain_changes.left(shown.nodes)):
+    assert f"guests of pve1 last seen on {place}: 100\n" in admin.mails()[-1]
+    for told in (admin.status(), drain_changes.left(shown.nodes)):
         assert f"Guests of pve1 last seen on {place}: 100." in told
 
 

@@ -251,7 +251,7 @@ def test_a_held_security_fix_raises_no_alarm_until_it_is_overdue(site: Site) -> 
     assert (mails(site, fleet), status(fleet)) == ([], [])
     fleet.run(7 * DAY)
     fleet.run(0)
-    assert "with security updates left" in mails(site, fleet)[0]["title"]
+    assert "held updates are pending" in mails(site, fleet)[0]["title"]
     assert status(fleet)[0].startswith("Security updates for 1 guest")
     assert "Held: libpq5, for more than 30 days" in fleet.morning_report()
 

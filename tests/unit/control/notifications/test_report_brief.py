@@ -44,7 +44,8 @@ def test_guests_with_the_same_warning_are_one_item_with_its_reason_and_are_not_n
     sim.machines["x1"].reboot_required = sim.machines["y2"].reboot_required = None
     report = play(sim, reboot="if-required")
     text = text_of(report)
-    assert "- x1, y2: perhaps in need of a reboot\n  There was no reboot, since the system does not report" in text
+    assert "- x1, y2: possibly in need of a reboot\n" in text
+    assert "not rebooted, because the system does not report" in text
     assert ([text.count(name) for name in ("x1", "y2", "z3")], report.severity) == ([1, 1, 1], "warning")
     assert [len(section.items) for section in report.sections[:2]] == [2, 3], "programs still get each by itself"
 
@@ -55,9 +56,11 @@ def test_a_guest_with_several_warnings_and_a_note_is_one_item_that_has_them_all(
     left = [RemainingPackage(name="php", old_version="1", version="2", why="kept_back", security=True)]
     guest.reported = {"left": left, "conffiles": ["/etc/ssh/sshd_config"]}
     text = text_of(play(sim))
-    assert "y2 (container 101 on pve1): patched unprotected, needs a reboot, security updates left" in text
-    assert ["no snapshots" in text, "left: php" in text, "sshd_config" in text, text.count("y2")] == [True] * 3 + [1]
-    assert "2 had a snapshot, 1 had no protection." in text
+    assert "y2 (CT 101 on pve1): patched without a snapshot, waiting for a reboot, missing security updates" in text
+    assert ["no snapshots" in text, "skipped (php)" in text, "sshd_config" in text, text.count("y2")] == [True] * 3 + [
+        1
+    ]
+    assert "Safeguards: snapshot taken" in text.partition("- x1, z3: updated")[2]
 
 
 def test_report_lists_the_restarts_and_the_reboot_of_each_target(sim: SimulatedFleet) -> None:
@@ -67,32 +70,33 @@ def test_report_lists_the_restarts_and_the_reboot_of_each_target(sim: SimulatedF
     sim.machines["z3"].reboot_required = True
     report = play(sim, reboot="if-required")
     brief = text_of(report)
-    assert "  Restarted nginx (on 1 of 2), worker0 (on 1 of 2), " in brief
-    assert "- z3: rebooted" in brief
-    assert f"Restarted {', '.join(many)}." in as_text(report.sections, "", 900)
+    assert "  Restarted:  nginx (on 1 of 2), worker0 (on 1 of 2), " in brief
+    assert "Restarted:  the system (reboot)" in brief.partition("- z3")[2]
+    assert f"Restarted:  {', '.join(many)}\n" in as_text(report.sections, "", 900)
 
 
 def test_target_that_needs_attention_lists_its_restarts_and_its_reboot(sim: SimulatedFleet) -> None:
     guest = sim.machines["y2"]
     guest.reboot_required, guest.protection = True, Protection(why_not="Its storage has no snapshots.")
     guest.reported = {"restarted": ["nginx"]}
-    assert "  Rebooted. Restarted nginx.\n" in text_of(play(sim, reboot="if-required"))
+    assert "Restarted: the system (reboot) nginx" in " ".join(text_of(play(sim, reboot="if-required")).split())
 
 
 def test_services_that_wait_for_a_skipped_reboot_are_reported(sim: SimulatedFleet) -> None:
     waiting = [StaleService(name="nginx", packages=["libssl3"], why="reboot")]
     sim.machines["y2"].reported = {"stale": waiting, "watch": Watch(result="healthy", jobs=["backup.service"])}
     report = play(sim, reboot="always")
-    assert "y2 (container 101 on pve1): needs a reboot" in text_of(report)
-    assert "Restart required: nginx (waiting for the reboot)." in text_of(report)
+    assert "y2 (CT 101 on pve1): waiting for a reboot" in text_of(report)
+    assert "still use replaced files: nginx (waiting for the reboot)" in text_of(report)
 
 
 def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> None:
-    assert "No check has shown the services to be healthy." in text_of(play(sim))
+    assert "snapshot taken; no health check" in text_of(play(sim))
     sim.machines["x1"].reported = {"watch": Watch(result="healthy")}
-    text = text_of(play(sim))
-    assert "found no new fault on 1 of 3." in text
-    assert "x1, y2, z3: updates not known" in text
+    checked, unchecked = text_of(play(sim)).split("- y2, z3: updated")
+    assert "health check passed" in checked
+    assert "no health check" in unchecked
+    assert all("update status unknown" in text for text in (checked, unchecked))
 
 
 @pytest.mark.parametrize("seen", [{}, {"only_running": ["cron.service"]}, {"unasked_applications": ["shop.service"]}])
@@ -101,13 +105,13 @@ def test_services_that_were_not_asked_are_not_said_to_answer(sim: SimulatedFleet
         guest.reported = {"watch": Watch(result="healthy", **seen)}
     report = play(sim)
     for text in (text_of(report), as_text(report.sections, "", 900)):
-        assert "The health check found no new fault." in text
+        assert "health check passed" in text
         assert "answer" not in text
 
 
 def test_a_snapshot_that_is_gone_is_not_said_to_protect(sim: SimulatedFleet) -> None:
     sim.machines["x1"].protection = Protection(kind="snapshot", name="nanny-1", kept=False)
-    assert play(sim).targets[0].notes == ["A snapshot was made."]
+    assert play(sim).targets[0].notes == ["Safeguards: snapshot taken; no health check"]
 
 
 def test_a_failed_backup_is_not_reported_beside_the_backup_that_the_patch_has_made(sim: SimulatedFleet) -> None:
@@ -126,7 +130,7 @@ def test_many_lines_on_what_is_unknown_are_not_merged_like_guests(sim: Simulated
 def test_a_version_that_the_clone_did_not_get_is_not_blamed_on_a_canary(sim: SimulatedFleet) -> None:
     left = [RemainingPackage(name="notes", why="newer_than_tested")]
     sim.machines["x1"].reported = {"left": left, "rehearsal": Rehearsal(result="passed")}
-    assert "Left, since its clone did not get that version: notes." in text_of(play(sim))
+    assert "notes (the rehearsal did not test this version)" in text_of(play(sim))
 
 
 def test_a_plan_that_awaits_approval_is_not_the_last_run(sim: SimulatedFleet) -> None:

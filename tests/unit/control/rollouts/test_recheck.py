@@ -158,7 +158,7 @@ def test_the_report_says_which_guest_was_not_checked_again(sim: SimulatedFleet) 
     sim.run()
     report = report_of(sim, key)
     assert [target.name for target in report.targets if "rechecked" not in target.facts] == ["db"]
-    assert "Its services were not checked again before this report." in next(
+    assert "Safeguards: health check not repeated before this report" in next(
         t.notes for t in report.targets if t.name == "db"
     )
 

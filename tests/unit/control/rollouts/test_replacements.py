@@ -59,7 +59,10 @@ def test_a_newer_version_of_one_inseparable_suspect_frees_the_others(database: D
     for _ in range(2):  # the first fix is none
         fleet.publish("server", breaks=("tv",))
         fleet.night()
-        assert fleet.suspects()["web"].charge == "comes only together with server, and one of them has broken tv"
+        assert (
+            fleet.suspects()["web"].charge
+            == "can only be installed together with server, and one of these updates broke tv"
+        )
     fleet.publish("server")
     fleet.night()
     assert fleet.guests["tv"].has == {"server": 4, "web": 2}

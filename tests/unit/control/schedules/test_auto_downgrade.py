@@ -16,7 +16,8 @@ def test_a_downgraded_version_is_told_and_held_until_a_newer_one_comes(database:
     fleet.schedule(searches=True)
     report = " ".join(fleet.night().split())
     told = next(one for one in database.read_now(lambda tx: story.of_team(tx, TEAM)).values() if one.name == "shop")
-    assert "It has libssl 1 again, and 2 is held back. With that version: app.service has failed." in report
+    assert "libssl 1 is installed again, and version 2 is held" in report
+    assert "before the downgrade: app.service has failed" in report
     assert told.condition.state == "works"
     assert [(one.name, one.version) for one in told.story.held] == [("libssl", "2")]
     assert fleet.pending() == {"shop": ["libssl"], "wiki": ["libssl"]}

@@ -76,7 +76,7 @@ def test_the_only_guest_gets_all_but_the_guilty_package_in_the_same_night(
     fleet.night()
     shop = fleet.guests["shop"]
     assert (fleet.pending(), len(shop.rollbacks), len(shop.tries)) == ({"shop": ["shop"]}, 1, clones)
-    assert holds(fleet) == {"shop": "It broke shop (confirmed on a clone)."}
+    assert holds(fleet) == {"shop": "shop 2 broke shop (confirmed on a clone)."}
     assert all("Cause: shop 2 (confirmed on a clone)" in advice(fleet, job) for job in patches(fleet))
     assert "Cause: shop 2 (confirmed on a clone)" in fleet.night()
     assert (len(shop.rollbacks), len(shop.tries)) == (1, clones)
@@ -129,7 +129,7 @@ def test_a_schedule_that_rehearses_finds_the_cause_without_any_rollback(database
     text = fleet.night()
     assert "on the clone: app.service has failed" in text
     assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
-    assert holds(fleet) == {"shop": "It broke a clone of shop, which has no network."}
+    assert holds(fleet) == {"shop": "shop 2 broke a clone of shop, which has no network."}
     for said in (text, *(advice(fleet, job) for job in patches(fleet)), fleet.night()):
         assert "shop 2 (broke a clone, which has no network)" in said
         assert "confirmed" not in said
@@ -143,7 +143,7 @@ def test_a_proof_outlasts_a_failed_rehearsal_of_the_same_version(
     fleet = broken_by_shop(database, now, has_clones=has_clones)
     fleet.schedule(searches=True)
     fleet.night()
-    proven = {"shop": f"It broke shop ({proof})."}
+    proven = {"shop": f"shop 2 broke shop ({proof})."}
     assert holds(fleet) == proven
     harm = fleet.history("shop").harm
 
@@ -176,10 +176,10 @@ def test_the_proof_goes_by_what_the_clones_have_installed(
     fleet.schedule()
     fleet.night()
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": left}, 1)
-    expected = dict.fromkeys(guilty, "It broke shop (confirmed on a clone).")
+    expected = {name: f"{name} 2 broke shop (confirmed on a clone)." for name in guilty}
     if needs.get("shop") in guilty:  # no try can tell the two apart
         expected = {
-            name: f"It can only be installed together with {needs[name]}, and one of these updates broke shop."
+            name: f"{name} 2 can only be installed together with {needs[name]}, and one of these updates broke shop."
             for name in guilty
         }
     assert holds(fleet) == expected
@@ -201,9 +201,9 @@ def test_without_a_clone_that_fails_alike_the_next_night_holds_the_suspect_back(
     fleet.schedule()
     text, shop = fleet.night(), fleet.guests["shop"]
     assert (fleet.begun(), len(shop.tries), fleet.pending()) == (["shop"], clones, {"shop": ALL})
-    for words in (": 1 guest rolled back", "Cause: shop 2 (possible", f"search on clones ended early: {why}"):
+    for words in (": 1 guest rolled back", "Cause: shop 2 (suspected)", f"search on clones ended early: {why}"):
         assert words in text
-    assert holds(fleet) == {"shop": "It is suspected of having broken shop."}
+    assert holds(fleet) == {"shop": "shop 2 is suspected of having broken shop."}
     assert "confirmed" not in text + fleet.night()
     assert (fleet.pending(), len(shop.rollbacks)) == ({"shop": ["shop"]}, 1)
 
@@ -269,7 +269,7 @@ def test_a_second_patch_that_fails_as_no_clone_did_is_not_searched_again(databas
     target = fleet.targets(rollout)["shop"]
     assert (target.state, len(shop.tries), len(shop.rollbacks)) == ("failed", 2, 2)
     assert [reason.code for reason in target.verdict.reasons] == ["rolled_back", "rolled_back_first"]
-    assert "are installed" not in " ".join(target.verdict.lines())
+    assert "Installed:" not in " ".join(target.verdict.lines())
 
 
 def test_a_guest_that_is_still_reported_as_stopped_by_its_rollback_is_waited_for(
@@ -357,7 +357,7 @@ def test_a_second_patch_that_is_repeated_keeps_its_limit_and_the_rollback_in_the
     target = fleet.targets(rollout)["shop"]
     assert (target.state, fleet.pending()) == ("succeeded", {"shop": ["shop"]})
     assert target.verdict.reason("rolled_back_first")
-    assert "the 20 other updates are installed" in " ".join(target.verdict.lines())
+    assert "Installed: 20 other updates" in " ".join(target.verdict.lines())
 
 
 def test_a_failure_after_the_reboot_is_searched_too(database: Database, now: datetime) -> None:

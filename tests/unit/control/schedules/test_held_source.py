@@ -117,7 +117,7 @@ def test_the_button_releases_the_whole_source_and_can_be_undone(
 @pytest.mark.parametrize("target", ["shop", "--all"])
 def test_a_dry_run_marks_the_held_updates_and_they_stay_not_installed(target: str) -> None:
     text = said(f"patch {target} --dry-run --include-held cart,libms")
-    assert "3 updates pending, 2 for security, 2 held back; 1 more is left." in text
+    assert "3 updates pending, including 2 security updates; 2 held Pending: libms" in text
     assert "libweb 1 2 yes yes" in text
     assert "cart 1 2 no no" in text
     assert re.findall(r"no effect on (\w+)", text) == ["libms"]
@@ -134,7 +134,7 @@ def test_a_pin_is_not_called_a_hold_or_a_choice(sim: PackagedFleet) -> None:
 
 def test_the_end_of_a_watched_run_names_the_rollback(sim: PackagedFleet) -> None:
     text = said(f"rollout show {sim.runs()[-1].rollout_id} --watch")
-    assert re.search(r"shop.* was rolled back, and then got 1 update\. Held back: .*libweb.*nanny-ops report", text)
+    assert re.search(r"shop.* was rolled back, and then got 1 update\. Held: .*libweb.*nanny-ops report", text)
 
 
 def test_a_patch_shows_no_guess_beside_a_proof_and_codes_only_in_a_pipe(
@@ -142,7 +142,7 @@ def test_a_patch_shows_no_guess_beside_a_proof_and_codes_only_in_a_pipe(
 ) -> None:
     first, *_, last = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
     assert fleet.get(f"/api/patches/{first.order_id}").json()["verdict"]["breakage"]["package"]
-    assert "Suspect:" not in said(f"patch show {first.order_id}")
+    assert "(possible" not in said(f"patch show {first.order_id}")
     assert " exception " in said(f"patch show {last.order_id}")
     monkeypatch.setattr(patch_view, "is_window", lambda: True)
     assert " exception " not in said(f"patch show {last.order_id}")
@@ -151,7 +151,7 @@ def test_a_patch_shows_no_guess_beside_a_proof_and_codes_only_in_a_pipe(
 def test_the_page_of_the_guest_says_what_was_restored_and_skipped(fleet: TestClient, console: TestClient) -> None:
     guest_id = fleet.get("/api/proxmox/guests?name=shop").json()["items"][0]["id"]
     page = console.get(f"/console/guests/{guest_id}").text
-    assert "A patch had failed, and the rollback restored the guest." in page
+    assert "the rollback fixed the failure" in page
     assert "with skipped updates" in page
 
 
@@ -164,7 +164,7 @@ def test_with_an_older_agent_a_released_version_is_named_as_pinned_until_the_adv
     for view in views:
         assert re.search(r"Still pinned on shop .*: libweb, libweb-common\. To remove", said(view))
     assert "pinned libms (shop) leftover pins Still pinned on shop by nanny-ops" in said("status")
-    assert "Held back: cart 2 by nanny-ops." in said("updates")
+    assert "Held: cart 2 by nanny-ops." in said("updates")
     sim.guests["shop"].broken_by.clear()
     (command,) = re.findall("from shop, run 'nanny-ops (.*?)'", said("hold list"))
     said(f"{command} --yes")

@@ -107,7 +107,7 @@ def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
         assert ("received data in the discarded period (mail)" in text) == takes_mail
         assert "still held: cart 2" in text
         assert "start the task again" not in text
-    assert "that patch has succeeded" in console.get(f"/console/orders/{first}").text
+    assert "a later patch succeeded" in console.get(f"/console/orders/{first}").text
 
 
 def test_every_view_names_the_version_that_a_schedule_holds(
@@ -116,13 +116,13 @@ def test_every_view_names_the_version_that_a_schedule_holds(
     fleet.post(HOLDS, json={"package": "libxml", "reason": "Vendor."}).raise_for_status()
     for page in ("/console/holds", page_of(fleet, "shop")):
         text = words_of(console.get(page))
-        assert "cart 2 It is suspected of having broken shop. For shop, by nanny-ops, until there is a newer" in text
-        assert f"libxml Vendor. For the whole team, by {EMAIL}, until it is released" in text
+        assert "cart 2 is suspected of having broken shop. Applies to shop; held by nanny-ops until there is a" in text
+        assert f"libxml Vendor. Applies to the whole team; held by {EMAIL} until it is released" in text
         assert "Proposed holds" not in text
     assert "cart" not in words_of(console.get(page_of(fleet, "wiki")))
     assert re.search(r"cart 2 +shop +nanny-ops +when there is a newer version", cli("hold", "list").stdout)
     why = {row["name"]: row["why"] for row in fleet.get("/api/upkeep").json()["items"]}
-    assert why["shop"].startswith(f"Held back: cart 2 by nanny-ops, libxml by {EMAIL}.")
+    assert why["shop"].startswith(f"Held: cart 2 by nanny-ops, libxml by {EMAIL}.")
     assert why["wiki"] == ""
     assert fleet.get(f"{HOLDS}/proposals?suspects=false").json()["total"] == 0
     assert fleet.get(f"{HOLDS}/proposals").json()["total"] == 1
@@ -160,7 +160,7 @@ def test_the_advised_command_releases_an_undone_version_on_one_guest_and_no_othe
     next_night(sim)
     cli("hold", "add", "libssl", "--guest", "wiki", "--reason", "Mine.")
     assert "hold remove 'libssl 2' --where " in cli("hold", "list").stderr
-    (advised,) = re.findall("nanny-ops (hold remove '[^']+' --guest 101)", sim.morning_report())
+    (advised,) = re.findall("nanny-ops (hold remove '[^']+' --guest wiki)", sim.morning_report())
     assert "run: nanny-ops hold remove 'libssl 2' --where shop" in cli(*shlex.split(advised)).stderr
     left = fleet.get(f"{HOLDS}?suspects=true&active=true").json()["items"]
     assert [(item["version"], item["applies_to"]) for item in left] == [("2", "shop"), ("", "wiki")]
@@ -175,7 +175,7 @@ def test_the_next_run_installs_a_released_version(held: PackagedFleet, fleet: Te
     released = cli("hold", "remove", "cart").stdout
     assert (
         released
-        == "cart 2 is released. The next patch may install it on shop. It is suspected of having broken shop.\n"
+        == "cart 2 is released. The next patch may install it on shop. cart 2 is suspected of having broken shop.\n"
     )
     assert (suspects(fleet), fleet.get(f"{HOLDS}/proposals").json()["total"]) == ([], 0)
     next_night(held)
@@ -323,7 +323,7 @@ def test_a_report_outlives_its_schedule(held: PackagedFleet, fleet: TestClient, 
     held.call(schedule_service.remove, "nights")
     assert (run_id, "nights") in [(item["id"], item["name"]) for item in fleet.get("/api/reports").json()["items"]]
     text = words_of(console.get(f"/console/reports/{run_id}"))
-    assert "nights: 1 rolled back, 1 patched" in text
+    assert '"nights": 1 guest rolled back; 1 guest updated' in text
     assert "Next run" not in text
 
 
@@ -366,7 +366,7 @@ def test_the_cause_of_a_rollback_is_the_stored_one(held: PackagedFleet, fleet: T
         return fleet.post("/api/tools/rollback_cause", json={"targets": [name]}).json()["summary"]
 
     assert f"{SERVICE} has failed" in cause("shop")
-    assert "Suspect: cart 2" in cause("shop")
+    assert "Cause: cart 2" in cause("shop")
     assert cause("wiki") == "No stored patch of wiki was rolled back."
 
 
@@ -387,7 +387,7 @@ def test_lists_tell_a_partial_run_in_the_words_of_its_report(sim: PackagedFleet,
     assert sim.runs()[-1].result == "partial"
     listed = cli("schedule", "list", "--wide").stdout
     for text in (sim.morning_report(), listed, words_of(console.get("/console/schedules"))):
-        assert "1 rolled back" in text
+        assert "1 guest rolled back" in text
         assert "partial" not in text
 
 
@@ -397,16 +397,16 @@ def test_a_proven_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: Pa
     sim.run(6 * 3600)
     sim.run(0)
     schedule = sim.runs()[-1].schedule_id
-    assert "proven" in cli("hold", "list").stdout
+    assert "(confirmed)" in cli("hold", "list").stdout
     last = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries[-1].order_id
     spec = sim.database.read_now(lambda tx: order_store.find(tx, last)).request_as(PatchSpec)
     assert [one.reason for one in spec.held_back] == ["2 was in a failed patch of shop."]
     preview = cli("schedule", "preview", schedule).output
     assert "Held by nanny-ops: cart 2 on shop" in preview
-    assert "In doubt" not in preview
+    assert "Recently failed" not in preview
     sim.publish("cart")
     sim.check()
-    assert "In doubt: shop." in cli("schedule", "preview", schedule).output
+    assert "Recently failed: shop." in cli("schedule", "preview", schedule).output
 
 
 @pytest.mark.safeguard

@@ -72,10 +72,13 @@ def test_canary_without_a_download_steps_aside_and_is_told_once(database: Databa
     assert fleet.begun("apply")[:3] == ["shop", "shop", "wiki"]
     assert fleet.begun("apply").count("shop") == 6
     assert "recheck" in shop.orders
-    assert report.title.endswith(": 1 partly done, 2 patched")
+    assert report.title.endswith(": 1 guest partly updated; 2 guests updated")
     (item,) = report.summary[0].items
-    assert "libperl. The cache answers 503." in item.lines[0]
-    assert "Installed: 1 security fix: libc6; 1 other update." in item.lines
+    assert item.lines[:3] == [
+        "Status: part of the work could not be done (libperl)",
+        "Failure: the cache answers 503",
+        "Installed: libc6 (security), app",
+    ]
     assert database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, shop.orders["patch"])))
 
 
@@ -89,7 +92,7 @@ def test_failure_after_a_whole_installation_is_not_hidden_by_a_repetition(databa
 
     fleet = WithFailingScriptlet(database, now)
     night(fleet)
-    assert "The %post script of app failed." in fleet.morning_report()
+    assert "Failure: the %post script of app failed" in fleet.morning_report()
 
 
 @pytest.mark.parametrize("patches", [1, 2])
@@ -129,7 +132,7 @@ def test_half_configured_package_gets_no_repetition_but_its_command(database: Da
     night(fleet)
     assert fleet.begun("apply") == ["shop"]
     (item,) = fleet.last_report().summary[0].items
-    assert f"'nanny-ops patch {fleet.machines['shop'].vmid} --repair'" in item.advice
+    assert "'nanny-ops patch shop --repair'" in item.advice
     assert "start the task again" not in item.advice
 
 
@@ -151,7 +154,7 @@ def test_download_that_fails_for_all_guests_costs_no_error_budget(database: Data
     fleet.outages = dict.fromkeys(fleet.guests, ALWAYS)
     night(fleet, reboot="never", if_untested="skip")
     assert fleet.pending() == {name: ["libperl"] for name in fleet.guests}
-    assert fleet.last_report().title.endswith(": 6 partly done")
+    assert fleet.last_report().title.endswith(": 6 guests partly updated")
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.logic import careful
-from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
+from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.report import WorkReport
 from tests.fakes.simulated_fleet import PERSON, Job
 from tests.support.tree import ROOT
@@ -51,6 +51,7 @@ def play(fleet: Fleet) -> WorkReport:
     wiki.reported = {"restarted": ["nginx.service"], "watch": Watch(result="healthy")}
     wiki.probed = {"watch": Watch(result="healthy")}
     shop.packages, shop.outcome = wiki.packages | {"shop": "2.4.0"}, "rolled_back"
+    shop.protection = Protection(kind="snapshot", name="nanny-5d1c07e2a94b", made_at="2026-01-31T02:01:10Z")
     shop.service_changes = [
         ServiceChange(kind="service", name="shop.service", how="failed", lost=True, text="shop.service has failed")
     ]
