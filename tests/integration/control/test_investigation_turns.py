@@ -179,7 +179,7 @@ def test_from_question_to_reboot_on_the_command_line(
         assert "reboot?" in run("investigation", "approve", key, "1", typed="n\n", code=1)
         assert len(listed(operator, agent.id)) == 2
         assert run("investigation", "approve", key, "1", "--yes", "--watch").endswith(": ok.\n")
-    assert "ordered as reboot-" in run("investigation", "show", key)
+    assert "started as reboot-" in run("investigation", "show", key)
     assert "/dev/sda1" in run("investigation", "log", key)
     assert "/srv/data" in run("investigation", "list", "--agent", agent.id, "--status", "completed", "--wide")
 

@@ -186,7 +186,7 @@ def test_hosts_with_documentation_addresses_are_excluded_from_the_run(boss: http
     run = ended(boss, order(boss, **asked))
     assert (run["status"], run["outcome"], run["hosts"]) == ("completed", "nothing_to_do", {})
     assert run["excluded"] == scope["excluded"]
-    assert "web1 was left out" in run["reason"]
+    assert "web1 was skipped" in run["reason"]
     told = boss.get(f"/api/playbook-runs/{run['id']}/events").json()["items"]
     assert told[0]["kind"] == "excluded"
     assert "web1" in told[0]["message"]

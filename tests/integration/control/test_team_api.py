@@ -223,7 +223,7 @@ def test_cli_team_option_selects_the_team(plane: Plane, tmp_path: Path) -> None:
     sign_in_as = ["login", "--url", server.url, "--email", "admin@example.com", "--password-stdin"]
     assert isinstance(typed(*sign_in_as, "--team", "nope", stdin=PASSWORD + "\n").exception, NotFound)
     assert "for the team typed" in typed(*sign_in_as, "--team", "typed", stdin=PASSWORD + "\n").output
-    assert "typed is called chosen now" in typed("team", "rename", "typed", "chosen").output
+    assert "typed was renamed to chosen" in typed("team", "rename", "typed", "chosen").output
     assert json.loads(typed("agent", "list", "--json").stdout) == []
     moved = typed("agent", "move", agent.id, "--to", "chosen")
     assert "typed1 belongs to chosen now" in moved.output

@@ -87,7 +87,7 @@ def test_a_security_fix_that_was_left_is_pending_with_its_reason(guest: Guest, m
     guest.end(mode, "nothing_to_do", left=[{**FIX, "why": why}])
     row = guest.row()
     assert (row["state"], row["security"]) == ("pending", 1)
-    assert row["why"] == f"Security fixes not installed: libtls ({words})."
+    assert row["why"] == f"Security updates not installed: libtls ({words})."
     assert guest.metrics() == {
         "pending": 1,
         "nanny_updates_pending": 1,
