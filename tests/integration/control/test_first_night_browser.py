@@ -72,7 +72,7 @@ def test_first_schedule_can_be_set_up_and_changed_in_the_browser(plane: Server, 
         change_holds(page)
     page.goto("/console")
     expect(page.locator("#attention")).to_contain_text("Reports and alerts are not sent")
-    assert "The hold of nginx for the tag t6 ends" in asked[-1]
+    assert "The hold of nginx for the tag t6 is removed" in asked[-1]
 
 
 def choose_the_night(page: Page) -> None:

@@ -11,8 +11,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.kind import KIND
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.notifications import event_text, failure_text, outbox
+from nanny_ops.control.notifications import event_text, outbox
 from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications.texts import late_failure
 from nanny_ops.control.orders import parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
@@ -67,7 +68,7 @@ def test_a_failure_without_a_cause_is_mailed_with_its_log_line_and_no_package(si
     sim.sees("shop", failure(sim, "shop"))
     (mail,) = sim.mails()
     assert (mail["type"], mail["severity"]) == ("failure.found", "warning")
-    assert mail["title"] == "New failure on shop: job export fails"
+    assert mail["title"] == "shop: job export fails; new failure, cause unknown"
     assert mail["body"].count("The job export fails.") == mail["body"].count(LOG_LINE) == 1
     assert "libssl" not in str(mail)
 
@@ -77,7 +78,7 @@ def test_a_failure_with_a_cause_is_mailed_as_a_regression(sim: ObservedFleet) ->
     (mail,) = sim.mails()
     detail = mail["data"]["detail"]
     assert (mail["type"], detail["level"], detail["packages"]) == ("regression.found", "regression", ["tool 2"])
-    assert mail["title"] == "shop has a regression from tool: job export fails"
+    assert mail["title"] == "shop: job export fails; regression caused by the update of tool"
 
 
 def test_later_failures_share_the_mail_of_the_next_day(fleet: ObservedFleet) -> None:
@@ -88,7 +89,7 @@ def test_later_failures_share_the_mail_of_the_next_day(fleet: ObservedFleet) -> 
     assert len(titles(fleet)) == 1
     for hours in (1, 0.3, 25):
         fleet.wait(hours)
-    assert titles(fleet)[1:] == ["New failures on blog, wiki (blog: job backup fails)"]
+    assert titles(fleet)[1:] == ["blog, wiki: new failures (blog: job backup fails)"]
     blog, wiki = fleet.mails()[1]["body"].split("\n\n")
     assert (wiki.count("duplicate key"), blog.count("disk quota exceeded")) == (1, 1)
     assert "export" not in wiki + blog
@@ -119,7 +120,7 @@ def test_a_failure_that_ends_before_its_mail_is_due_is_dropped(fleet: ObservedFl
     [
         ("service", {}, "service web is down"),
         ("request", {"subject": "GET /", "count_since": Tally(bad=9)}, "requests GET / fail"),
-        ("check", {}, "health check web fails"),
+        ("check", {}, "custom check web fails"),
         ("probe", {}, "probe web fails"),
     ],
 )
@@ -131,7 +132,7 @@ def test_an_outage_or_a_failing_check_is_mailed_at_once_beside_an_old_failure(
     for _ in range(2):
         sim.sees("shop", old, replace(failure(sim, "shop", "web", signal), **fields))
     _, mail = sim.mails()
-    assert (mail["title"], mail["severity"]) == (f"New failure on shop: {what}", "failure")
+    assert (mail["title"], mail["severity"]) == (f"shop: {what}; new failure, cause unknown", "failure")
     assert "export" not in mail["body"]
 
 
@@ -144,7 +145,7 @@ def test_requests_that_fail_in_part_wait_for_the_daily_mail(fleet: ObservedFleet
 def test_an_outage_does_not_use_up_the_daily_mail(fleet: ObservedFleet) -> None:
     fleet.sees("shop", failure(fleet, "shop", "web", "service"))
     fleet.sees("blog", failure(fleet, "blog"))
-    assert titles(fleet)[1:] == ["New failure on blog: job export fails"]
+    assert titles(fleet)[1:] == ["blog: job export fails; new failure, cause unknown"]
 
 
 def test_outages_that_one_round_of_checks_finds_need_at_most_two_mails(fleet: ObservedFleet) -> None:
@@ -160,7 +161,7 @@ def test_the_symptoms_of_one_failure_are_told_once_and_another_failure_follows(s
     sim.sees("shop", *down, failure(sim, "shop", quote="duplicate key"))
     sim.wait(25)
     (mail,) = sim.mails()
-    assert mail["title"] == "New failures on shop: service web is down, and 1 more"
+    assert mail["title"] == "shop: service web is down, and 1 more failure; new failure, cause unknown"
     assert [mail["body"].count(part) for part in ("service web fails", LOG_LINE, "export fails", "duplicate key")] == [
         1
     ] * 4
@@ -204,7 +205,7 @@ def test_a_running_search_defers_the_mail_and_the_checks_of_its_guest(fleet: Obs
     assert (len(titles(fleet)), bool(due), SHOP in [one.place for one in due]) == (1, True, False)
     end_search(fleet, search)
     announce(fleet)
-    assert titles(fleet)[1:] == ["New failure on shop: job export fails"]
+    assert titles(fleet)[1:] == ["shop: job export fails; new failure, cause unknown"]
 
 
 def test_a_failure_during_a_search_is_mailed_only_if_it_occurs_again_afterwards(sim: ObservedFleet) -> None:
@@ -222,15 +223,14 @@ def test_a_failure_during_a_search_is_mailed_only_if_it_occurs_again_afterwards(
 @pytest.mark.parametrize(
     ("outcome", "symptom", "packages", "expected"),
     [
-        ("ok", "ended", ["tool"], "search found the cause; tool downgraded"),
-        ("unhealthy", "stays", [], "downgrading the updates does not fix the failure"),
-        ("unknown", "unknown", [], "search ended without a reliable result"),
-        ("nothing_to_do", "ended", [], "search not needed, the test shows no failure"),
-        ("partial", "unknown", ["tool"], "search failed (partial); still downgraded: tool"),
-        ("cancelled", "unknown", [], "search cancelled"),
+        ("ok", "ended", ["tool"], "search ended; the failure no longer occurs"),
+        ("unhealthy", "stays", [], "search ended with the result unhealthy; the failure continues"),
+        ("unknown", "unknown", [], "search ended with the result unknown"),
+        ("partial", "unknown", ["tool"], "search ended with the result partial"),
+        ("cancelled", "unknown", [], "search ended with the result cancelled"),
     ],
 )
-def test_the_mail_on_a_search_has_its_result_in_the_subject(
+def test_the_mail_on_a_search_without_a_record_has_its_result_in_the_subject(
     sim: ObservedFleet, outcome: str, symptom: str, packages: list[str], expected: str
 ) -> None:
     order = begin_search(sim)
@@ -238,14 +238,15 @@ def test_the_mail_on_a_search_has_its_result_in_the_subject(
     sim.database.write_now(lambda tx: parent.emit(tx, TEAM, order.id, "downgrade.ended", detail, sim.now, name="shop"))
     record = {"kind": "downgrade.ended", "id": order.id, "name": "shop", "detail": detail}
     assert sim.database.read_now(lambda tx: event_text.describe(tx, TEAM, record)).title == f"shop: {expected}"
-    mails = [(mail["title"], mail["body"]) for mail in sim.mails()]
-    assert mails == ([] if outcome == "cancelled" else [(f"shop: {expected}", "The result.")])
+    mails = [(mail["title"], " ".join(mail["body"].split())) for mail in sim.mails()]
+    body = "Status: The result." + (" Downgraded: tool" if packages else "")
+    assert mails == ([] if outcome == "cancelled" else [(f"shop: {expected}", body)])
 
 
 def test_an_outage_is_mailed_although_a_job_with_the_same_cause_was_mailed_before(sim: ObservedFleet) -> None:
     sim.sees("shop", crash(sim, "shop"))
     sim.sees("shop", crash(sim, "shop"), crash(sim, "shop", "web", "service"))
-    assert titles(sim)[1:] == ["shop has a regression from tool: service web is down"]
+    assert titles(sim)[1:] == ["shop: service web is down; regression caused by the update of tool"]
 
 
 def test_new_failures_are_not_combined_with_other_queued_mails(fleet: ObservedFleet) -> None:
@@ -279,7 +280,7 @@ def test_a_failure_that_an_earlier_release_has_announced_is_not_mailed_again(sim
     store(sim, {200 + number: stored(sim, "old", one, **marks) for number, one in enumerate(symptoms)})
     store(sim, {300: stored(sim, "untold", symptoms[0])})
     announce(sim)
-    assert titles(sim) == ["New failure on untold: new errors in the log of export"]
+    assert titles(sim) == ["untold: new errors in the log of export; new failure, cause unknown"]
 
 
 def test_the_mail_on_500_guests_is_short_and_describes_the_one_different_failure(sim: ObservedFleet) -> None:
@@ -288,7 +289,7 @@ def test_the_mail_on_500_guests_is_short_and_describes_the_one_different_failure
     store(sim, histories | {2000: stored(sim, "db", failure(sim, "shop", "dump"))})
     announce(sim)
     (mail,) = sim.mails()
-    assert mail["title"] == "New failures on web0, db, web1 and 497 more (web0: job export fails)"
+    assert mail["title"] == "web0, db, web1 and 497 more: new failures (web0: job export fails)"
     assert "The job dump fails." in mail["body"]
     assert "and 470 more" in mail["body"].splitlines()[-1]
     assert len(mail["body"]) < 12_000
@@ -308,7 +309,7 @@ def test_text_from_a_guest_stays_one_short_line(sim: ObservedFleet) -> None:
 def test_a_stored_suspicion_of_an_earlier_release_can_be_rendered() -> None:
     story = msgspec.to_builtins(Story(summary="It has a new error.", next_step="Run the search."))
     detail = {"count": 1, "names": ["shop"], "packages": [], "story": story, "level": "suspicion"}
-    assert failure_text.of_regression(detail) == (
-        "shop may have a regression",
-        ["It has a new error.", "Run the search."],
-    )
+    text = late_failure.of_regression(detail, "/console")
+    (part,) = text.parts
+    assert text.title == "shop: possible regression"
+    assert [*part.record.values("status"), *part.record.values("action")] == ["It has a new error.", "Run the search."]
