@@ -25,4 +25,4 @@ def test_scans_are_listed_on_request(database: Database, now: datetime) -> None:
     add_ended(database, now, "completed", "dry-run", created_by="survey")
     assert database.read_now(lambda tx: order_history.page(tx, order_history.visible(PERSON), 9)) == ([], 0)
     (row,), _ = database.read_now(lambda tx: order_history.page(tx, order_history.visible(PERSON, scans=True), 9))
-    assert (row.name, row.node, row.author) == ("web1", "pve1", "scheduled check")
+    assert (row.name, row.node, row.author) == ("web1", "pve1", "scheduled update check")

@@ -54,17 +54,17 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
 
 def test_patch_and_status_tell_a_broken_guest_from_a_repaired_one(sim: SimulatedFleet) -> None:
     assert "shop still needs repair" in said("patch shop --yes")
-    assert "shop needs repair" in said("status")
+    assert "shop: needs repair" in said("status")
     sim.machines["shop"].reported = {"abilities": {"cart": ["ok"]}}
-    assert "shop needs no repair any more" in said("patch shop --yes")
+    assert "shop no longer needs repair" in said("patch shop --yes")
     assert "needs repair" not in said("status")
 
 
 @pytest.mark.usefixtures("sim")
 def test_the_cli_accepts_a_loss_but_not_in_a_dry_run() -> None:
     said("patch shop --dry-run --accept-loss")
-    assert "The earlier loss of shop is accepted" in said("patch shop --yes --accept-loss")
-    assert "shop had no loss to accept" in said("patch shop --yes --accept-loss")
+    assert "The earlier failure of shop is accepted" in said("patch shop --yes --accept-loss")
+    assert "shop had no failure to accept" in said("patch shop --yes --accept-loss")
 
 
 def test_the_page_of_the_guest_is_marked_until_its_loss_is_accepted(sim: SimulatedFleet, console: TestClient) -> None:
@@ -82,4 +82,4 @@ def test_a_schedule_promises_no_patch_to_the_guest_or_its_partner(fleet: TestCli
     preview = said("schedule preview shops")
     assert ("Only after a repair: shop and twin." in preview, "To patch" in preview) == (True, False)
     (stored,) = fleet.get("/api/schedules").json()["items"]
-    assert console.get(f"/console/schedules/{stored['id']}").text.count(">left out<") == 2
+    assert console.get(f"/console/schedules/{stored['id']}").text.count(">skipped<") == 2

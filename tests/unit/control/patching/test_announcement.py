@@ -40,7 +40,7 @@ def test_a_round_of_checks_makes_one_message_and_later_rounds_none(site: Site, n
     assert told(site, night, 40) == []
     assert told(site, night, 60) == ["Security updates are pending on 2 guests"]
     lines = site.queued()[0]["body"].splitlines()
-    assert lines == ["1 security fix: openssl 3.0.2", "On web1 (1), web2 (1)", "No run is scheduled."]
+    assert lines == ["1 security update: openssl 3.0.2", "On web1 (1), web2 (1)", "No run is scheduled."]
     check(night, openssl="3.0.2")
     assert len(told(site, night, 2 * DAY)) == 1
 

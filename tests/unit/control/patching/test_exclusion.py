@@ -91,7 +91,7 @@ def test_a_rollout_under_way_skips_a_guest_without_an_alarm(
     assert sorted(sim.begun()) == ["mail", "shop"]
     assert sim.get(key).outcome == "ok"
     assert fleet.get(f"/api/reports/{key}").json()["severity"] == "success"
-    assert "Left alone: nginx (excluded)" in said(f"report {key}")
+    assert "Not patched by nanny-ops: nginx (excluded)" in said(f"report {key}")
 
 
 @pytest.mark.parametrize("by_tag", [False, True])
@@ -108,7 +108,7 @@ def test_an_order_that_waits_for_its_agent_is_withdrawn(sim: SimulatedFleet, fle
     sim.run(200)
     assert sorted(sim.begun()) == ["mail", "nginx"]
     assert fleet.get(f"/api/reports/{key}").json()["severity"] == "success"
-    assert "Left alone: shop (excluded)" in said(f"report {key}")
+    assert "Not patched by nanny-ops: shop (excluded)" in said(f"report {key}")
 
 
 def test_an_excluded_canary_is_replaced(sim: SimulatedFleet) -> None:

@@ -296,7 +296,7 @@ def test_the_forecast_warns_of_a_tool_whose_zfs_snapshots_would_prevent_the_roll
         make_vm(node, name, "pool:vm-disk-0,size=6G")
     node.add(policy=PREFER)
     (warning,) = warnings(node)
-    assert warning.startswith("web1: Another tool makes ZFS snapshots of its disks (autosnap_*). After the next one")
+    assert warning.startswith("web1: Another tool takes ZFS snapshots of the guest's disks (autosnap_*). Any newer")
 
 
 def test_the_snapshots_of_the_other_guests_count_on_a_thick_pool(node: ScheduledFleet) -> None:

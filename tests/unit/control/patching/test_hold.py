@@ -196,7 +196,7 @@ def test_a_pattern_holds_each_package_that_it_matches(site: Database, now: datet
     changes = [PackageChange(name=name, old_version="1", version="2") for name in ("linux-image-generic", "vim")]
     report(site, now, dry, package_list=changes)
     add(site, now, "linux-image-*")
-    with pytest.raises(Conflict, match="'linux-image-generic' is held back"):
+    with pytest.raises(Conflict, match="'linux-image-generic' is held:"):
         placed(site, now, only=["linux-image-generic"])
     order = placed(site, now, as_shown=dry.id)
     assert (order.request["only"], shown(site, now, order)) == (["vim"], ["linux-image-*"])

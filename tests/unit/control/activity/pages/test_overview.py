@@ -106,11 +106,11 @@ def test_overview_warns_of_an_unprotected_patch(console: TestClient, fleet: Test
     Reporter(fleet).finish(key, "curl", report={"protection": {"why_not": "No token."}})
     assert fleet.get(f"/api/patches/{key}").json()["reason"] == "Patched without a snapshot or backup: No token."
     assert fleet.get(f"/api/patch-batches/{batch['id']}").json()["targets"][0]["unprotected"] == "No token."
-    said = "web1: patched unprotected</a>"
+    said = "web1: patched without a snapshot</a>"
     assert said in console.get("/console").text
     assert "1 warning" in console.get("/console/batches").text
     for path in (f"batches/{batch['id']}", "orders", f"orders/{key}"):
-        assert ">unprotected<" in console.get(f"/console/{path}").text
+        assert ">patched without a snapshot<" in console.get(f"/console/{path}").text
 
 
 def test_a_halted_rollout_is_not_running(console: TestClient, fleet: TestClient) -> None:

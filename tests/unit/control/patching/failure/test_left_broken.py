@@ -70,7 +70,7 @@ def test_the_page_of_an_earlier_rollback_says_that_the_guest_is_broken_now(
     key = sim.history("shop").order_id
     sim.leave("shop", "needs_repair")
     sim.order("shop")
-    assert "Its condition is now: needs repair." in console.get(f"/console/orders/{key}").text
+    assert "current health status: needs repair" in console.get(f"/console/orders/{key}").text
 
 
 def test_the_report_of_a_run_without_a_schedule_names_none(fleet: TestClient, sim: TroubledFleet) -> None:
@@ -79,7 +79,7 @@ def test_the_report_of_a_run_without_a_schedule_names_none(fleet: TestClient, si
     key = fleet.post("/api/rollouts", json={"policy": APPLY, "all": True, "after_failure": "continue"}).json()["id"]
     sim.run(600)
     report = fleet.get(f"/api/reports/{key}").text
-    assert "each later run leaves it out until it is repaired" in report
+    assert "later runs skip this system until it is repaired" in report
     assert "the schedule" not in report
 
 
@@ -101,6 +101,6 @@ def test_a_report_does_not_say_that_a_guest_with_an_older_loss_runs(fleet: TestC
     key = fleet.post("/api/rollouts", json=request).json()["id"]
     sim.run(600)
     report = fleet.get(f"/api/reports/{key}").text
-    assert "Before the rollback" in report
-    assert "rolled back, needs repair" in report
-    assert "runs as before" not in report
+    assert "Failure: before the rollback" in report
+    assert "rolled back after a failed update, needs repair" in report
+    assert "Status: healthy" not in report

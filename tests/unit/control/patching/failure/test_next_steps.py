@@ -15,12 +15,14 @@ from nanny_ops.control.patching.store import patch_store
 def advice(**request: Any) -> list[str]:
     order = Mock(vmid=101, request_as=lambda record: record(mode="apply", **request))
     with patch.object(status_update, "guest_in_command", return_value="101"):
-        return next_steps._by_hand(Mock(), order, FailureHistory(search=Search(found=[("shop", "2")])), 3)
+        found = next_steps._by_hand(Mock(), order, FailureHistory(search=Search(found=[("shop", "2")])), 3)
+    return list(found.values("action"))
 
 
 def test_the_limits_of_the_failed_patch_are_kept() -> None:
     command = "nanny-ops patch 101 --exclude nginx --exclude shop --security-only"
-    assert advice(security_only=True, exclude=["nginx"]) == [f"Next: '{command}' installs the 3 other updates."]
+    (action,) = advice(security_only=True, exclude=["nginx"])
+    assert action.startswith(f"run '{command}' to install the other updates")
 
 
 @pytest.mark.parametrize("terms", [{"only": ["shop", "cart"]}, {"cves": ["CVE-2026-0001"]}, {"script_id": "own"}])
@@ -34,6 +36,6 @@ def test_advice_names_the_local_change_that_the_patch_has_overwritten(monkeypatc
         {"code": "major_version", "subject": "Node.js 22", "package": "nodejs"},
     ]
     monkeypatch.setattr(patch_store, "report_of", lambda _tx, _order_id: {"cautions": cautions})
-    (sentence,) = next_steps.overwritten(Mock(), Mock())
-    assert "/lib/redis.service (of redis-server)" in sentence
-    assert "nodejs" not in sentence
+    note, _remedy = next_steps.overwritten(Mock(), Mock())
+    assert "/lib/redis.service (of redis-server)" in note
+    assert "nodejs" not in note

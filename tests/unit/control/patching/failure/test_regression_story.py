@@ -9,8 +9,10 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.protocol.regression import Regression
 
+ANY_LOG = "web server or application log"
 
-@pytest.mark.parametrize(("signal", "source"), [("request", "A log"), ("page", "A log"), ("service", "nginx.service")])
+
+@pytest.mark.parametrize(("signal", "source"), [("request", ANY_LOG), ("page", ANY_LOG), ("service", "nginx.service")])
 def test_a_line_that_may_be_of_an_application_is_not_ascribed_to_its_proxy(
     signal: str, source: str, now: datetime
 ) -> None:

@@ -49,7 +49,7 @@ def test_a_patch_of_a_guest_that_stays_broken_repairs_and_releases_nothing(
     fleet.publish(*updates)
     patch_wiki(fleet)
     fleet.order("wiki")
-    assert "run 'nanny-ops patch 100 --accept-loss'" in night(fleet)
+    assert "run 'nanny-ops patch wiki --accept-loss'" in night(fleet)
     assert (fleet.pending(), fleet.guests["git"].rollbacks) == ({"git": ["libssl"]}, [])
 
 
@@ -89,7 +89,7 @@ def test_a_night_sees_a_repair_without_the_earlier_state_and_before_the_turn_of_
     patch_wiki(fleet)
     wiki.is_healthy = is_repaired
     report = night(fleet)
-    assert ("left out" not in report, not fleet.pending()) == (is_repaired, is_repaired)
+    assert ("skipped" not in report, not fleet.pending()) == (is_repaired, is_repaired)
     check = next(job.order.id for job in fleet.jobs if job.order.request.get("verifies"))
     assert database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, check))), "no mail of its own"
 

@@ -44,11 +44,11 @@ def test_only_a_guest_that_needs_attention_has_a_next_step(sim: TroubledFleet, f
 def test_the_story_of_a_rollback_ends_with_a_newer_version(sim: TroubledFleet, fleet: TestClient) -> None:
     sim.leave("shop", "works")
     told = record(fleet).story
-    assert told.lines()[1] == "Before the rollback: app.service has failed."
+    assert told.lines()[1] == "Failure: before the rollback: app.service has failed"
     assert told.log_line == LOG_LINE
     assert "shop-app 2" in told.cause
     assert told.held_names() == "shop-app 2"
-    assert "is lost" in told.lost_data
+    assert "were discarded" in told.lost_data
     sim.publish("shop-app")
     sim.order("shop")
     assert record(fleet).story is None

@@ -53,13 +53,13 @@ def test_without_a_check_in_between_the_next_night_leaves_the_versions_on_that_g
         fleet.run(7 * DAY)
         assert fleet.pending() == {"wiki": BOTH}
         assert fleet.last_report().severity == "warning"
-        assert "An admin has rolled back app 2, libssl 2." in fleet.morning_report()
-        assert "Security fixes among them: libssl." in fleet.morning_report()
+        assert "Held: app 2, libssl 2 (rolled back by an admin)" in fleet.morning_report()
+        assert "Pending: security updates: libssl" in fleet.morning_report()
     (warning,) = warnings(fleet)
-    assert warning.startswith("wiki: 2 updates held back after your rollback")
-    assert "Security fixes among them: libssl." in warning
-    assert "nanny-ops hold remove 'app 2' --guest 100" in warning
-    assert warning.endswith("nanny-ops hold remove 'libssl 2' --guest 100")  # the pinned security update
+    assert warning.startswith("wiki: rolled back or downgraded by hand; 2 updates held")
+    assert "security updates among the held versions: libssl" in warning
+    assert warning.endswith("nanny-ops hold remove 'app 2' --guest wiki")
+    assert "nanny-ops hold remove 'libssl 2' --guest wiki" in warning  # the pinned security update
 
 
 def test_a_hold_without_a_security_fix_raises_no_alarm_and_ends_with_a_newer_version(fleet: PackagedFleet) -> None:
@@ -126,7 +126,7 @@ def test_a_users_hold_for_other_guests_does_not_silence_an_undone_security_fix(f
     fleet.run(7 * DAY)
     first = fleet.last_report().sections[0]
     assert first.heading == "Needs attention"
-    assert any("Security fixes among them: libssl." in item.lines for item in first.items)
+    assert any("Pending: security updates: libssl" in item.lines for item in first.items)
     assert "as you chose" not in fleet.morning_report()
 
 

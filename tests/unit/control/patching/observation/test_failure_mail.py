@@ -69,7 +69,7 @@ def test_a_failure_without_a_cause_is_mailed_with_its_log_line_and_no_package(si
     (mail,) = sim.mails()
     assert (mail["type"], mail["severity"]) == ("failure.found", "warning")
     assert mail["title"] == "shop: job export fails; new failure, cause unknown"
-    assert mail["body"].count("The job export fails.") == mail["body"].count(LOG_LINE) == 1
+    assert mail["body"].count("the job export fails.") == mail["body"].count(LOG_LINE) == 1
     assert "libssl" not in str(mail)
 
 
@@ -290,7 +290,7 @@ def test_the_mail_on_500_guests_is_short_and_describes_the_one_different_failure
     announce(sim)
     (mail,) = sim.mails()
     assert mail["title"] == "web0, db, web1 and 497 more: new failures (web0: job export fails)"
-    assert "The job dump fails." in mail["body"]
+    assert "the job dump fails." in mail["body"]
     assert "and 470 more" in mail["body"].splitlines()[-1]
     assert len(mail["body"]) < 12_000
     assert sim.database.read_now(lambda tx: news.find_due(tx, sim.now + timedelta(days=2))) == []

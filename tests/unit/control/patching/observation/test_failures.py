@@ -19,12 +19,13 @@ def test_a_failure_without_evidence_names_no_cause_and_holds_nothing(sim: Observ
     shop = sim.shop
     assert (shop.condition.state, shop.words, shop.needs_attention) == ("works", "has a failure", False)
     assert shop.condition.since is None
-    assert (shop.story.cause, shop.story.notes) == ("", ["Its own package tool was updated to 2."])
-    assert "shop was last patched at" in shop.story.summary
-    assert shop.story.next_step.startswith("No search is possible")
+    updated, no_search = shop.story.notes
+    assert (shop.story.cause, updated) == ("", "The failing program's package tool was updated to 2.")
+    assert "; last patched at" in shop.story.summary
+    assert no_search.startswith("No search is possible")
     assert shop.story.next_step.count("'nanny-ops ") == 1
     (line,) = sim.database.read_now(lambda tx: story.weak_symptoms(tx, [TEAM]))
-    assert line.startswith("shop: The job export.service fails.")
+    assert line.startswith("shop: the job export.service fails (")
     assert left_by_patch(sim) == []
 
 
@@ -38,7 +39,7 @@ def test_the_symptoms_of_one_service_are_one_failure(sim: ObservedFleet) -> None
     signals = ("error_line", "page", "port", "service")
     sim.sees("shop", *(sim.symptom("shop", key=signal, signal=signal, text=f"{signal}.") for signal in signals))
     assert [one.symptom.signal for one in sim.history("shop").failures] == ["service"]
-    assert sim.shop.story.notes == ["Further symptoms: page. port."]
+    assert sim.shop.story.notes[:-1] == ["Another symptom: page.", "Another symptom: port."]
 
 
 def test_an_old_failure_does_not_hide_a_new_failure_of_the_same_service(sim: ObservedFleet) -> None:
@@ -68,7 +69,7 @@ def test_a_confirmed_security_fix_is_held_until_there_is_a_newer_version(sim: Ob
     sim.database.write_now(lambda tx: confirmation.confirm(tx, SHOP, [FIX], [found.key], sim.now))
     sim.wait(10 * 24)
     sim.order("shop", ["dry-run"])
-    assert sim.shop.words == "no known fault"
+    assert (sim.shop.words, sim.shop.condition.words) == ("rolled back by an admin", "no known fault")
     assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl"], ["libssl"]]
     sim.publish("libssl")
     assert left_by_patch(sim) == []

@@ -28,7 +28,7 @@ def see(sim: ObservedFleet, old_versions: list[str] | None = None) -> None:
 def test_the_story_offers_only_the_way_back_that_exists(sim: ObservedFleet, old_versions: list, words: str) -> None:
     see(sim, old_versions)
     story = sim.shop.story
-    assert "unattended-upgrades installed tool" in story.cause
+    assert "unattended-upgrades installed tool" in " ".join(story.notes)
     assert words in story.next_step
     assert "patch downgrade" not in story.next_step
     assert (story.way_back, story.order_id) == ("", "")

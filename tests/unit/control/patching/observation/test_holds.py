@@ -80,7 +80,7 @@ def test_the_hold_is_in_plan_and_list_and_stays_released(sim: ObservedFleet) -> 
     plan = sim.database.read_now(lambda tx: rollout_plan.make(tx, TEAM, request(), sim.now))
     assert [(one.name, held.name) for _, one in plan.entries for held in one.held_back] == [("blog", "tool")]
     assert [one.name for _, one in plan.entries if one.has_regression] == ["shop"]
-    assert sim.call(hold_list.release, sim.suspects()["tool"].id).reason == "It has caused a regression on shop."
+    assert sim.call(hold_list.release, sim.suspects()["tool"].id).reason == "tool 2 caused a regression on shop."
     sim.sees("shop", found)
     assert left_by_patch(sim) == []
 
@@ -93,8 +93,8 @@ def test_a_schedule_patches_the_guest_and_its_partner_and_reports_a_hold_of_one_
     sim.schedule()
     report = sim.night()
     assert sim.pending() == {"blog": ["libssl"], "wiki": ["libssl"]}
-    assert "regression on shop (held for one run only), so it is not installed on blog" in report
-    assert "The job export.service fails." in report
+    assert "skipped on blog, wiki Cause: this update caused a regression on shop (held for one run only)" in report
+    assert "the job export.service fails." in report
     sim.night()
     assert sim.pending() == {}
 

@@ -66,7 +66,7 @@ def test_a_failure_without_a_cause_holds_nothing_and_is_in_the_report(sim: Obser
     assert [mail["type"] for mail in sim.mails()] == ["failure.found"]
     assert (sim.shop.condition.state, sim.shop.needs_attention) == ("works", False)
     sim.schedule()
-    assert found.text in " ".join(sim.night().split())
+    assert "Failure on shop: the job export.service fails" in " ".join(sim.night().split())
     assert sim.pending() == {}
 
 
@@ -83,8 +83,8 @@ def test_a_guest_that_needs_repair_is_watched_and_only_another_fault_is_mailed(s
     sim.leave("blog", "needs_repair")
     sim.sees("blog", sim.symptom("blog", "blog-app"), sim.symptom("blog", "tool", key="another"))
     (mail,) = [mail for mail in sim.mails() if mail["type"] == "regression.found"]
-    assert mail["title"] == "blog has a regression from tool: job export.service fails"
-    assert "Nothing is downgraded automatically." in mail["body"]
+    assert mail["title"] == "blog: job export.service fails; regression caused by the update of tool"
+    assert "nothing is downgraded automatically" in mail["body"]
     assert "still gets its patches" not in mail["body"]
 
 
@@ -105,7 +105,7 @@ def test_neither_a_later_patch_nor_a_failed_reading_ends_a_regression(sim: Obser
     sim.found["shop"] = RegressionCheck(unread=["The journal could not be read."])
     sim.leave("shop", "works")  # by a rollback
     assert sim.shop.condition.state == "regressed"
-    assert "journal" in sim.shop.story.notes[-1]
+    assert "journal" in " ".join(sim.shop.story.notes)
 
 
 def test_a_regression_that_its_node_has_forgotten_lapses_after_a_week(sim: ObservedFleet) -> None:
@@ -136,7 +136,7 @@ def test_a_guest_with_a_symptom_since_its_tries_is_not_said_to_run_as_before(
     sim.schedule(searches=True)
     sim.check()
     sim.run(6 * 3600)
-    assert "It runs as before. It got" in sim.morning_report()
+    assert "rolled back, then updated without libssl Status: healthy" in sim.morning_report()
     sim.sees("shop", sim.symptom("shop", "tool", **traits))
     assert sim.shop.needs_attention
     assert "runs as before" not in sim.morning_report()

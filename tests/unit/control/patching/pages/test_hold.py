@@ -34,13 +34,13 @@ def test_the_list_adds_changes_and_releases(console: TestClient, fleet: TestClie
     assert "The hold of nginx for the tag web is removed" in questions(console, added)[0]
     body = {"package": "zlib", "reason": "b", "scope": "guest", "guest_id": "guest-100"}
     old = fleet.post("/api/package-exceptions", json=body | {"expires_at": "2030-01-07T12:00:00Z"}).json()
-    assert "The hold of zlib for web1 ends" in " ".join(questions(console, console.get(page).text))
+    assert "The hold of zlib for web1 is removed" in " ".join(questions(console, console.get(page).text))
     change = f"{page}/{old['id']}/change"
     assert "must be in the future" in submit(console, page, change, reason="c", expires_at="2020-01-01").text
-    assert "is changed" in submit(console, page, change, reason="c", expires_at="2030-01-07").text
+    assert "was changed" in submit(console, page, change, reason="c", expires_at="2030-01-07").text
     (new,) = [row for row in fleet.get(path).json()["items"] if row["package"] == "zlib"]
     assert (new["reason"], new["guest_id"], new["expires_at"]) == ("c", "guest-100", old["expires_at"])
     submit(console, page, f"{page}/{new['id']}/change", reason="c", expires_at="2030-01-07")
     assert fleet.get(path).json()["total"] == 2  # saving it unchanged does not end it
-    assert "has ended" in submit(console, page, change, reason="d").text
+    assert "is no longer active" in submit(console, page, change, reason="d").text
     assert "released" in console.get(f"{page}?ended=true").text
