@@ -80,7 +80,7 @@ def test_the_commands_of_the_manual_update_schedule_and_hold(site: Site, fleet: 
     blocks = re.findall(r"```sh\n(nanny-ops .*?)```", (ROOT / "docs/applications.md").read_text(), re.DOTALL)
     outputs = [run(line) for block in blocks for line in block.splitlines()]
     assert fleet.app.state.control.settings.image_checks == "on"
-    assert f"New images: {APP}" in outputs[1]
+    assert f"new images: {APP}" in outputs[1]
     assert site.runs == {"shop": TWO}
     (added,) = fleet.get("/api/schedules").json()["items"]
     assert (added["policy"]["update_images"], added["min_age_hours"]) == (True, 72)
@@ -101,16 +101,16 @@ def test_image_list_prints_each_warning_as_one_line(site: Site) -> None:
     def warnings() -> list[str]:
         return [line for line in run("nanny-ops image list").splitlines() if line.startswith("Warning")]
 
-    assert [line[:24] for line in warnings()] == ["Warning: Containers are found by"]
+    assert [line[:32] for line in warnings()] == ["Warning: Containers are found by"]
     roll_out(site, {"mode": "dry-run"})
-    assert [line[:24] for line in warnings()] == ["Warning: Some images were not checked"]
+    assert [line[:37] for line in warnings()] == ["Warning: Some images were not checked"]
 
 
 @pytest.mark.parametrize("options", ["--dry-run", "--images --dry-run", "--yes"])
 def test_an_order_that_updates_no_images_does_not_say_that_there_is_nothing_to_update(site: Site, options: str) -> None:
     check(site)
     said = words(f"nanny-ops patch shop {options}")
-    assert said.endswith("no package has an update. 'nanny-ops image list' shows which images have updates.")
+    assert said.endswith("update Note: Docker images were not checked; 'nanny-ops image list' shows their updates")
 
 
 def test_the_list_says_why_a_patch_leaves_an_image(site: Site) -> None:
@@ -124,7 +124,7 @@ def test_the_list_says_why_a_patch_leaves_an_image(site: Site) -> None:
 def test_a_report_does_not_call_images_unchecked_that_its_patch_has_pulled(site: Site) -> None:
     policy = {"mode": "apply", "update_images": True, "protect": "prefer-snapshot"}
     said = run(f"nanny-ops report {roll_out(site, policy)}")
-    assert "New images" in said
+    assert "new images" in said
     assert "are not checked" not in said
 
 
@@ -133,9 +133,9 @@ def test_updates_and_the_report_name_the_images_that_are_pending_and_new(site: S
     site.ask()
     assert "Images: 1 with an update." in run("nanny-ops updates")
     key = roll_out(site, {"mode": "apply"})
-    assert "Images: 1 with an update." in run(f"nanny-ops report {key} --full")
+    assert "Images: 1 with an update" in run(f"nanny-ops report {key} --full")
     key = roll_out(site, IMAGES)
-    assert f"New images: {APP}." in run(f"nanny-ops report {key}")
+    assert f"new images: {APP}" in run(f"nanny-ops report {key}")
     assert [row["state"] for row in json.loads(run("nanny-ops image list --json"))] == ["up_to_date"]
 
 
@@ -167,7 +167,7 @@ def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(si
     assert "1.0 -&gt; 1.1" in page
     assert f'href="{notes}"' in page
     key = roll_out(site, IMAGES)
-    assert f"New images: {APP} (1.0 to 1.1). Release notes: {notes}" in words(f"nanny-ops report {key}")
+    assert f"new images: {APP} (1.0 to 1.1). Release notes: {notes}" in words(f"nanny-ops report {key}")
     order_id = site.sim.jobs[-1].order.id
     page = console.get(f"/console/orders/{order_id}").text
     assert "updated from 1.0 to 1.1" in page
@@ -175,7 +175,7 @@ def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(si
     site.runs["shop"] = ONE
     assert "no update but what is held" in words("nanny-ops patch shop --images --yes")
     again = words(f"nanny-ops patch shop --images --yes --include-held image:{APP}")  # going back has held it
-    assert f"New images: {APP} (1.0 to 1.1) Release notes: {notes}" in again
+    assert f"new images: {APP} (1.0 to 1.1) Release notes: {notes}" in again
 
 
 def test_another_team_sees_no_images(site: Site, fleet: TestClient) -> None:

@@ -134,9 +134,9 @@ def test_more_targets_cost_no_more_queries(site: Database, now: datetime) -> Non
 
     one, all_ = replace(ASKED, select=Select(vmids=[100])), replace(ASKED, select=Select(kinds=["lxc"]))
     # With any stopped guest, one query finds the reboots under way, and one the suspended guests.
-    # With any node that has no agent, one finds the agents that wait for it.
+    # With any node that has no agent, one finds the agents that wait for it, and one the new agents.
     # With any guest of unknown status, four find out why its agent is away.
-    assert cost(all_) == cost(one) + 7
+    assert cost(all_) == cost(one) + 8
     written: list[str] = []
     event.listen(site.engine, "before_cursor_execute", lambda *told: written.append(told[2]))
     counts = []

@@ -48,7 +48,7 @@ def site(database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_host_booting_the_old_kernel_fails_once_and_is_not_rebooted_again(site: Kernels) -> None:
     terms = {"select": {"kinds": ["host"]}, "reboot": "if-required", "rings": [{"max_failures": 1}]}
-    for state, text in (("failed", f"runs the kernel {OLD}, not {NEW}"), ("missed", "not rebooted again")):
+    for state, text in (("failed", f"runs the kernel {OLD} instead of {NEW}"), ("missed", "not rebooted again")):
         key = site.start(**terms)
         site.run()
         targets = site.targets(key)
@@ -58,7 +58,7 @@ def test_host_booting_the_old_kernel_fails_once_and_is_not_rebooted_again(site: 
 
 
 def test_a_maintenance_fails_the_node_with_its_guests_back_and_does_not_drain_it_again(site: Kernels) -> None:
-    for text in (f"runs the kernel {OLD}, not {NEW}", "not rebooted again"):
+    for text in (f"runs the kernel {OLD} instead of {NEW}", "not rebooted again"):
         site.patch("pve1", "pve2")
         ended = site.after()
         assert ([node.state for node in ended.nodes], ended.state) == (["failed", "done"], "failed")

@@ -89,7 +89,7 @@ def test_guest_os_type_selects_the_script(database: Database, agent: Agent, now:
     assert place(database, now, aimed[100])[0].target == "lxc:100"
     with pytest.raises(NoScriptForTarget, match="Gentoo"):
         place(database, now, aimed[101])
-    with pytest.raises(Conflict, match="gone"):
+    with pytest.raises(Conflict, match="no longer exists"):
         place(database, now, aimed[102])
     assert place(database, now, aimed[103])[0].script_id == place(database, now, aimed[104])[0].script_id
 

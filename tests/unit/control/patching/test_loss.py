@@ -42,7 +42,7 @@ def test_rollout_reports_a_lost_service_even_after_the_reboot(
     assert (rollout.outcome, rollout.lost, rollout.reason) == ("ok", 1, "3 succeeded. Lost a service: web2.")
     assert [target.lost for target in targets.values()] == ["", LOST, ""]
     rollout_view.show_targets(rollout, [targets["web2"]])
-    assert "lost a service" in capsys.readouterr().out
+    assert "degraded by a failed service" in capsys.readouterr().out
 
 
 def test_lost_service_is_a_failure_that_needs_attention_in_the_digest(site: Site, night: ScheduledFleet) -> None:
@@ -53,13 +53,13 @@ def test_lost_service_is_a_failure_that_needs_attention_in_the_digest(site: Site
     night.run(DAY)
     patch, rollout, digest = site.queued()
     assert {item["severity"] for item in (patch, rollout, digest)} == {"failure"}
-    assert patch["title"] == "web2 on pve1: 1 update (1 security) installed; lost a service; needs repair"
-    assert digest["title"] == "web: 1 lost a service, 2 patched"
-    assert "NEEDS ATTENTION\n- web2 (container 101 on pve1): lost a service\n" in digest["body"]
-    assert f"\n  {GONE['text']}." in digest["body"]
-    assert f"Also noticed: {RENAMED['text']}." in digest["body"]
+    assert patch["title"] == "web2 on pve1: updated, but a service failed"
+    assert digest["title"] == 'Patch run "web": 1 guest needs repair; 1 guest updated'
+    assert "NEEDS ATTENTION\n- web2 (CT 101 on pve1): degraded by a failed service\n" in digest["body"]
+    assert f"\n  Failure:    {GONE['text']}\n" in digest["body"]
+    assert f"changed since the patch: {RENAMED['text']}" in digest["body"]
     assert digest["data"]["counts"] == {"succeeded": 1, "lost a service": 1}
-    assert night.runs()[0].result == "ok, 1 lost a service"
+    assert night.runs()[0].result == "ok, 1 degraded by a failed service"
 
 
 def test_lost_service_is_shown_by_api_console_cli_and_collection(
@@ -73,11 +73,11 @@ def test_lost_service_is_shown_by_api_console_cli_and_collection(
     ended = fleet.get(f"/api/patch-batches/{batch['id']}").json()
     assert (ended["lost"], ended["targets"][0]["lost"]) == (1, LOST)
 
-    said = f"web1 needs repair</a><small>It has lost a service since its patch. {GONE['text']}."
-    assert said in console.get("/console").text
+    _, _, entry = console.get("/console").text.partition("web1: needs repair</a>")
+    assert GONE["text"] in entry.partition("</li>")[0]
     assert "1 degraded" in console.get("/console/batches").text
     for path in (f"batches/{batch['id']}", "orders", f"orders/{key}"):
-        assert "lost a service" in console.get(f"/console/{path}").text
+        assert "degraded by a failed service" in console.get(f"/console/{path}").text
     assert RENAMED["text"] in console.get(f"/console/orders/{key}").text
 
     ordered = msgspec.convert(order, PatchOperation)
@@ -92,8 +92,8 @@ def test_lost_service_is_shown_by_api_console_cli_and_collection(
     order_module._to_result(module, plane, order, known=False)
     rollout_module._wait(module, plane, {"rollout": {"id": "r"}})
     assert [call.args[0] for call in module.warn.call_args_list] == [
-        LOST,
-        "The target lxc:100 is left broken, and needs repair; see 'nanny-ops status'.",
-        "Targets that lost a service with their patch: 2.",
+        f"Failure after the patch: {GONE['text']}.",
+        "The target lxc:100 needs repair; run 'nanny-ops status'.",
+        "Targets with a failed service after the patch: 2.",
     ]
     module.fail_json.assert_not_called()

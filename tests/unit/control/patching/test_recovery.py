@@ -118,7 +118,7 @@ def test_a_lost_reboot_is_in_the_audit_log_once_and_keeps_its_times(site: Databa
     assert logged == ["reboot.create", "order.recover", "reboot.end"]
     event = site.read_now(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(AGENT.team_id)))[-1]
     text = site.read_now(lambda tx: event_text.describe(tx, AGENT.team_id, event.payload["record"]))
-    assert text.title.endswith("before the control plane's restore")
+    assert text.title.endswith("before the control plane was restored")
     assert f"{now - timedelta(minutes=60):%H:%M}" in text.lines[-1]
 
 
@@ -202,4 +202,4 @@ def test_a_window_with_a_recovered_order_was_not_missed(night: ScheduledFleet, i
     assert night.show().missed == 1
     run = night.call(report_subject.get, night.runs()[1].id)
     made = night.database.read_now(lambda tx: report_service.build(tx, run, Settings(), night.now))
-    assert (made.title, made.severity) == ("web: its report is lost", "warning")
+    assert (made.title, made.severity) == ('Patch run "web": the report was lost', "warning")

@@ -164,4 +164,4 @@ def test_the_console_removes_the_snapshots_of_a_guest(fleet: TestClient, console
     assert fleet.get("/api/prunes").json()["items"][0]["snapshots"] == ["nanny-1"]
     again = submit(console, "/console/guests/guest-100", "/console/prunes", guest_id="guest-100")
     assert again.status_code == 409
-    assert "Nothing is removed" in again.text
+    assert "Nothing was removed" in again.text

@@ -160,7 +160,7 @@ def test_an_order_for_a_stopped_guest_is_refused_at_once(failed: PackagedFleet) 
 
 
 def test_hold_remove_of_a_package_that_is_only_pinned_says_how_to_remove_the_pin(failed: PackagedFleet) -> None:
-    with pytest.raises(NotFound, match=r"Still pinned on shop .*: libssl\. .*order run unpin --guest 100"):
+    with pytest.raises(NotFound, match=r"Still pinned on shop .*: libssl\. .*order run unpin --guest shop"):
         said("hold remove libssl")
     assert failed.guests["shop"].pins == BOTH
 
@@ -231,11 +231,11 @@ def test_the_result_and_the_message_of_a_patch_name_a_pinned_security_update(
 ) -> None:
     key = failed.jobs[-1].order.id
     with order.connect() as client:
-        patch_result.show_ending(patch_result.of_order("shop", client.patch(key)))
+        patch_result.show_task("shop", client.patch(key))
     assert FIX in " ".join(capsys.readouterr().out.split())
     assert FIX in said(f"patch show {key}")
     assert f"{FIX}. To remove the pins without a hold" in messages(failed, "patch.ended")
-    assert "'nanny-ops order run unpin --guest 100 --watch'" in messages(failed, "patch.ended")
+    assert "'nanny-ops order run unpin --guest shop --watch'" in messages(failed, "patch.ended")
     said("order run unpin --guest shop")
     failed.run(600)
     assert FIX not in said(f"patch show {key}")
@@ -296,7 +296,7 @@ def test_status_and_the_run_report_warn_of_a_removal_until_the_next_patch(failed
     failed.schedule()
     failed.run(6 * 3600)
     assert warning in failed.morning_report()
-    assert "To pin that update too, run 'nanny-ops patch 100'." in failed.morning_report()
+    assert "To pin that update too, run 'nanny-ops patch shop'." in failed.morning_report()
     failed.report("shop", status="running")
     failed.order("shop")
     assert warning not in failed.morning_report()

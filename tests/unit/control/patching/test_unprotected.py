@@ -34,7 +34,7 @@ def test_rollout_reports_an_unprotected_patch_even_after_the_reboot(
     assert rollout.reason == "3 succeeded. Patched without a snapshot or backup: web2."
     assert [target.unprotected for target in targets.values()] == ["", BARE.why_not, ""]
     rollout_view.show_targets(rollout, [targets["web2"]])
-    assert "succeeded, unprotected" in capsys.readouterr().out
+    assert "succeeded, patched without a snapshot" in capsys.readouterr().out
 
 
 def test_unprotected_patch_makes_all_notifications_warnings(site: Site, night: ScheduledFleet) -> None:
@@ -44,11 +44,11 @@ def test_unprotected_patch_makes_all_notifications_warnings(site: Site, night: S
     night.run(DAY)
     patch, rollout, digest = site.queued()
     assert {item["severity"] for item in (patch, rollout, digest)} == {"warning"}
-    assert patch["title"] == "web2 on pve1: 1 update (1 security) installed without a snapshot or backup"
+    assert patch["title"] == "web2 on pve1: 1 update installed; no snapshot or backup was taken"
     assert rollout["title"] == "web: rollout succeeded; 1 warning"
     assert digest["data"]["counts"] == {"succeeded": 1, "patched without protection": 1}
-    assert BARE.why_not in digest["body"]
-    assert night.runs()[0].result == "ok, 1 unprotected"
+    assert BARE.why_not.removesuffix(".") in digest["body"]
+    assert night.runs()[0].result == "ok, 1 patched without a snapshot"
 
 
 def test_patch_without_changes_is_not_counted_as_unprotected(night: ScheduledFleet) -> None:

@@ -75,11 +75,11 @@ def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
         result = typed(line)
         assert result.exit_code == ("--wait-for-repair" in line), (line, result.output)
         printed[line.removeprefix("nanny-ops ")] = result.output
-    assert "Not checked: db1: It is not running." in printed["release-upgrade check"]
+    assert "Not checked: db1: The guest is not running." in printed["release-upgrade check"]
     assert "It lacks <b>nesting</b>." in printed["release-upgrade list --state blocked"]
     for text in ("Blocker: nesting", "Run 'pct set'.", "php8.2-fpm", "release-upgrade run 100 --override nesting"):
         assert text in readiness
-    assert "something to do: postgresql" in printed["release-upgrade run web1"]
+    assert "Needs attention: postgresql" in printed["release-upgrade run web1"]
     waiting = " ".join(printed["release-upgrade run web1 --wait-for-repair 4h"].split())
     for text in ("it waits 4h for your repair", FAILURE, "'nanny-ops release-upgrade continue 100'"):
         assert text in waiting

@@ -52,8 +52,9 @@ def test_the_order_the_console_and_a_message_say_what_failed_and_what_to_do(
     (event,) = events(fleet)
     text = change(fleet, lambda tx: event_text.describe(tx, TEAM, event))
     assert text.title == "web1 on pve1: upgrade to Debian 13 failed, and waits for a repair"
-    assert (rule.severity(event), text.lines[0], text.path) == ("failure", FAILURE, f"/console/orders/{waiting}")
-    assert "release-upgrade rollback 100" in " ".join(text.lines)
+    assert (rule.severity(event), text.path) == ("failure", f"/console/orders/{waiting}")
+    assert f"Failure:    {FAILURE}" in text.lines
+    assert "release-upgrade rollback web1" in " ".join(text.lines)
     for role in ("operator", "viewer"):
         page = sign_in_as(fleet, role).get(f"/console/orders/{waiting}").text
         assert "&lt;b&gt;mail_location" in page

@@ -118,8 +118,8 @@ def test_after_an_upgrade_the_guest_is_current_and_its_result_says_what_is_left(
     assert "Run pg_upgradecluster." in sign_in_as(fleet, "viewer").get(f"/console/orders/{order_id}").text
     event = fleet.get("/api/proxmox/events?kind=patch.ended").json()["items"][0]
     text = change(fleet, lambda tx: event_text.describe(tx, TEAM, event))
-    assert text.title == "web1 on pve1: upgrade to Debian 13 succeeded; with work left after the upgrade"
-    assert "15/main stays." in text.lines[0]
+    assert text.title == "web1 on pve1: upgraded to Debian 13; manual steps are required"
+    assert "needs manual steps (postgresql): 15/main stays" in " ".join(text.lines)
 
 
 def test_a_rolled_back_upgrade_leaves_no_pending_update_suspect_or_new_release(

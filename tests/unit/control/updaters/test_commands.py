@@ -63,7 +63,7 @@ def test_the_commands_of_the_manual_list_update_schedule_and_hold_an_application
         run(line)
     listed, patched = shown.values()
     assert "notes 1.0 (1.1 is out)" in listed
-    assert "Updated: notes 1.0 to 1.1" in patched
+    assert "Installed:  application notes 1.0 to 1.1" in patched
     (added,) = fleet.get("/api/schedules").json()["items"]
     assert added["policy"]["run_updaters"]
 
@@ -140,7 +140,7 @@ def test_the_result_and_the_report_name_an_agent_that_is_too_old_for_updaters(si
 
 def test_a_guest_without_an_updater_says_so_only_if_one_was_asked_for(site: Site) -> None:
     site.runs.clear()
-    assert "The guest has no updater." in words("nanny-ops patch shop --updaters --yes")
+    assert "the guest has no application updater" in words("nanny-ops patch shop --updaters --yes")
     assert "updater" not in words("nanny-ops patch shop --yes")
 
 
@@ -163,7 +163,7 @@ def test_a_failed_updater_heads_the_result_and_stays_in_the_status(site: Site, f
     done = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"])
     assert done.exit_code == patch_wait.PARTIAL
     assert "the update of notes failed" in done.stdout.splitlines()[0]
-    assert guest_items(fleet) == ["shop: with an application left"]
+    assert guest_items(fleet) == ["shop: missing an application update"]
     site.trouble = ""
     run("nanny-ops patch shop --updaters --yes")
     assert "application" not in " ".join(guest_items(fleet))
@@ -195,7 +195,7 @@ def test_a_rollback_for_an_application_blames_none_of_its_packages(
     check(site)
     site.ask()
     failed = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"])
-    assert "Suspect: the application notes 1.1" in failed.stdout
+    assert "Cause:      the application notes 1.1 (possible" in failed.stdout
     (proposal,) = fleet.get("/api/package-exceptions/proposals").json()["items"]
     assert proposal["command"].startswith("nanny-ops hold add app:notes --guest 110")
     run("nanny-ops schedule add weekly thu 02:00 --updaters")
@@ -221,12 +221,12 @@ def test_the_report_names_a_guilty_application_once(
     )
     site.sim.run(600)
     said = words(f"nanny-ops report {key}")
-    assert "The cause is the application notes 1.1" in said
+    assert "Cause: the application notes 1.1 (confirmed)" in said
     assert "is not updated" not in said
     assert "for two weeks" in said
     assert "for two weeks" in site.sim.targets(key)["shop"].verdict.reason("rolled_back_first").detail
     (guest,) = fleet.get("/api/proxmox/guests?name=shop").json()["items"]
-    assert "tried again after two weeks" in fleet.get(f"/api/proxmox/guests/{guest['id']}").text
+    assert "or for two weeks" in fleet.get(f"/api/proxmox/guests/{guest['id']}").text
 
 
 def test_a_request_says_which_ids_and_fields_it_takes(fleet: TestClient) -> None:

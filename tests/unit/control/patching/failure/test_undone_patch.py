@@ -127,7 +127,7 @@ def test_a_users_hold_for_other_guests_does_not_silence_an_undone_security_fix(f
     first = fleet.last_report().sections[0]
     assert first.heading == "Needs attention"
     assert any("Pending: security updates: libssl" in item.lines for item in first.items)
-    assert "as you chose" not in fleet.morning_report()
+    assert "Held by an admin" not in fleet.morning_report()
 
 
 @pytest.fixture

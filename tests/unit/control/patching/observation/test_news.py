@@ -15,7 +15,7 @@ def test_the_mail_on_a_regression_has_the_failure_the_cause_and_the_hold(sim: Ob
     library = SuspectedUpdate(name="libssl", version="2", why="library")
     sim.sees("shop", replace(found, suspects=[*found.suspects, library]))
     (mail,) = sim.mails()
-    parts = [found.text, found.before, LOG_LINE, "The cause is tool 2.", "get tool 2"]
+    parts = ["the job export.service fails", "succeeded 7 times", LOG_LINE, "Cause:      tool 2 (", "skip tool 2"]
     assert [part for part in parts if part not in mail["body"]] == []
     assert "libssl" not in mail["title"] + mail["body"]
     assert max(line.count("'nanny-ops ") for line in mail["body"].splitlines()) == 1
@@ -56,8 +56,7 @@ def test_a_story_does_not_repeat_what_its_symptoms_share(sim: ObservedFleet) -> 
     found = sim.symptom("shop", "tool")
     crash = replace(found, key="process", text="It crashes.", before="")
     sim.sees("shop", found, crash, replace(found, key="error", signal="error_line"))
-    (note,) = sim.shop.story.notes
-    assert note.endswith("It crashes.")
+    assert sim.shop.story.notes == ["Another symptom: it crashes.", "nanny-ops cannot downgrade this update."]
 
 
 def test_a_failure_without_a_cause_holds_nothing_and_is_in_the_report(sim: ObservedFleet) -> None:
@@ -139,4 +138,4 @@ def test_a_guest_with_a_symptom_since_its_tries_is_not_said_to_run_as_before(
     assert "rolled back, then updated without libssl Status: healthy" in sim.morning_report()
     sim.sees("shop", sim.symptom("shop", "tool", **traits))
     assert sim.shop.needs_attention
-    assert "runs as before" not in sim.morning_report()
+    assert "Status: healthy" not in sim.morning_report()

@@ -71,7 +71,7 @@ def review_of_web1(console: TestClient, fleet: TestClient) -> str:
 def test_the_review_lists_a_held_package_as_left(console: TestClient, fleet: TestClient) -> None:
     path = review_of_web1(console, fleet)
     fleet.post("/api/package-exceptions", json={"package": "curl", "reason": "Not yet."}).raise_for_status()
-    changing, _, left = console.get(path).text.partition("Packages left")
+    changing, _, left = console.get(path).text.partition("Packages skipped")
     assert "zlib" in changing
     assert "curl" not in changing
     assert "Not yet." in left
