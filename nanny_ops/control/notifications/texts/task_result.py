@@ -6,7 +6,9 @@ from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts import endings, event_facts, rollback, text
 from nanny_ops.control.notifications.texts.text import Part, Text
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import patch_record, status_update
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import pinned_fixes
 from nanny_ops.control.rollouts import target_record
@@ -23,6 +25,8 @@ from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.verdict import DOWN, UPGRADE_REMEDIES
 
 ROLLS_BACK = "nanny-ops now rolls the guest back to its snapshot; the run report will show the result"
+#: Reasons of a verdict for which a successful patch is e-mailed, with their words in the subject.
+_IN_SUBJECT = {"no_protection": "no snapshot or backup was taken", "upgrade_to_do": "manual steps are required"}
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 
 
@@ -33,11 +37,7 @@ def describe(tx: Tx, record: Record) -> Text:
     if order is None or order.outcome != detail.get("outcome") or order.kind not in ("patch", "rollback"):
         result = _of_details(tx, record)
     else:
-        result = (
-            patch_record.of(tx, order)
-            if order.kind == "patch"
-            else rollback.of_task(tx, order, _of_details(tx, record))
-        )
+        result = _of_patch(tx, order) if order.kind == "patch" else rollback.of_task(tx, order, _of_details(tx, record))
         result = with_pinned_fixes(tx, order.team_id, status_update.place(tx, order), result)
     if (step := rule.step_of(tx, record)) is not None and step_event.leads_to_rollback(tx, step):
         result = result.replacing(f"{result.headline}; a rollback follows", planned=ROLLS_BACK, action=None)
@@ -94,6 +94,13 @@ def of_repair_wait(tx: Tx, record: Record) -> Text:
 def with_pinned_fixes(tx: Tx, team_id: str, place: Place, result: ResultRecord) -> ResultRecord:
     """Return a result with the security updates that pins keep from a target."""
     return result.adding(note=pinned_fixes.describe(tx, team_id, place))
+
+
+def _of_patch(tx: Tx, order: StoredOrder) -> ResultRecord:
+    verdict = patch_verdict.of(order)
+    result = patch_record.of(tx, order, verdict)
+    warnings = [words for code, words in _IN_SUBJECT.items() if verdict.level == "warning" and verdict.reason(code)]
+    return result.replacing("; ".join([result.headline, *warnings]))
 
 
 def _of_details(tx: Tx, record: Record) -> ResultRecord:

@@ -167,15 +167,17 @@ def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(si
     assert "1.0 -&gt; 1.1" in page
     assert f'href="{notes}"' in page
     key = roll_out(site, IMAGES)
-    assert f"new images: {APP} (1.0 to 1.1). Release notes: {notes}" in words(f"nanny-ops report {key}")
+    facts = (f"new images: {APP} (1.0 to 1.1)", f"release notes: {notes}")
+    report = words(f"nanny-ops report {key}")
+    assert [fact for fact in facts if fact not in report] == []
     order_id = site.sim.jobs[-1].order.id
     page = console.get(f"/console/orders/{order_id}").text
     assert "updated from 1.0 to 1.1" in page
     assert f'href="{notes}"' in page
     site.runs["shop"] = ONE
-    assert "no update but what is held" in words("nanny-ops patch shop --images --yes")
+    assert "only held updates are pending" in words("nanny-ops patch shop --images --yes")
     again = words(f"nanny-ops patch shop --images --yes --include-held image:{APP}")  # going back has held it
-    assert f"new images: {APP} (1.0 to 1.1) Release notes: {notes}" in again
+    assert [fact for fact in facts if fact not in again] == []
 
 
 def test_another_team_sees_no_images(site: Site, fleet: TestClient) -> None:
