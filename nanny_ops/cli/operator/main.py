@@ -22,7 +22,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Fleet": {
         "status": (
             "nanny_ops.cli.operator.fleet.status",
-            "Show what needs attention, and when the next scheduled run is.",
+            "Show running tasks, what needs attention, and the next scheduled run.",
         ),
         "finding": (
             "nanny_ops.cli.operator.fleet.finding",

@@ -71,9 +71,7 @@ Rehearse = Annotated[
     bool, typer.Option("--rehearse", help="Test the updates on a clone of each container first.", rich_help_panel=MORE)
 ]
 Names = Annotated[list[str] | None, typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")]
-Careful = Annotated[
-    bool, typer.Option("--careful", help="Add a canary, bisection, a second health check and a report.")
-]
+Careful = Annotated[bool, typer.Option("--careful", help="Add a canary, bisection, second health check and report.")]
 Tags = Annotated[
     list[str] | None,
     typer.Option("--tag", help="Guests with this tag, a canary first; implies --careful.", rich_help_panel=MORE),

@@ -64,7 +64,12 @@ def test_patch_previews_confirms_and_then_patches_and_reboots(sim: SimulatedFlee
     assert "The snapshot of a successful patch stays for 72 hours." in done.stderr
     assert done.stderr.index("A reboot follows") < done.stderr.index("Patch 110 shop on n1 now?")
     assert "Patching.\nRebooting.\n" in done.stderr
-    assert done.stdout.endswith("110 shop on n1: patched and rebooted.\n  1 security fix: openssl\n")
+    assert done.stdout.splitlines()[-4:] == [
+        "110 shop on n1: 1 update installed; rebooted",
+        "  Installed:  openssl (security)",
+        "  Restarted:  the system (reboot)",
+        "  Safeguards: snapshot taken; health check passed",
+    ]
     assert [(job.machine.name, job.kind) for job in sim.jobs] == [("shop", kind) for kind in ("apply", "reboot")]
     terms = sim.jobs[0].order.request
     assert (terms["protect"], [probe["kind"] for probe in terms["probes"]]) == ("prefer-snapshot", ["services"])
@@ -85,31 +90,32 @@ ROLLED_BACK = {
 }
 #: By case: what the guest does, the options, and all that ``patch shop --yes`` prints on stdout.
 ENDINGS: dict[str, tuple[dict[str, Any], str, str]] = {
-    "nothing to update": ({"outcome": "nothing_to_do", "packages": {}}, "", "110 shop on n1: nothing to update."),
+    "nothing to update": ({"outcome": "nothing_to_do", "packages": {}}, "", "110 shop on n1: nothing to update"),
     "patched": (
         {"packages": THREE, "reported": {"left": [RemainingPackage(name="nginx", why="held")]}},
         "",
         """\
-110 shop on n1: patched.
-  1 security fix: openssl
-  2 other updates: shop, tzdata
-  Left: nginx (held)""",
+110 shop on n1: 3 updates installed
+  Installed:  openssl (security), shop, tzdata
+  Pending:    nginx (held by the package manager)
+  Safeguards: snapshot taken; health check passed""",
     ),
     "kept back": (
         {"reported": {"left": [RemainingPackage(name="media", why="kept_back", removes=["codec7"])]}},
         "",
         """\
-110 shop on n1: patched.
-  1 security fix: openssl
-  Left: media (kept back)
-  The update of media would remove codec7. If you agree, run:
-  nanny-ops patch 110 --dist-upgrade --only media""",
+110 shop on n1: 1 update installed
+  Installed:  openssl (security)
+  Pending:    media (would remove a package; a program may now be only partly updated)
+  Safeguards: snapshot taken; health check passed
+  Note:       the pending updates would remove codec7
+  Action:     to accept the removal, run 'nanny-ops patch 110 --dist-upgrade --only media'""",
     ),
     "dry run": (
         {"packages": THREE},
         "--dry-run",
         """\
-110 shop on n1: 3 updates pending, 1 for security.
+110 shop on n1: 3 updates pending, including 1 security update
 package  from  to     security
 openssl  1.0   3.0.2  yes
 shop     1.0   2.0    no
@@ -119,11 +125,15 @@ tzdata   1.0   2027a  no""",
         ROLLED_BACK,
         "",
         """\
-110 shop on n1: rolled back.
-  shop.service has failed.
-  shop.service said: "No module cart"
-  Suspect: shop 2.0 (possible: it owns the failing service).
-Next: 'nanny-ops patch 110 --exclude shop' installs the 2 other updates.
+110 shop on n1: rolled back after a failed update
+  Status:     restored to the snapshot from before the patch
+  Failure:    before the rollback: shop.service has failed
+  Log:        No module cart (shop.service)
+  Cause:      shop 2.0 (possible: the failed service belongs to the package)
+  Held:       shop 2.0, until a newer version is available
+  Data loss:  changes made since the snapshot were discarded
+  Action:     run 'nanny-ops patch shop --exclude shop' to install the other updates, \
+except those that depend on a held version
 Details: nanny-ops patch show ORDER""",
     ),
     "failed rehearsal": (
@@ -140,21 +150,27 @@ Details: nanny-ops patch show ORDER""",
         },
         "--rehearse",
         """\
-110 shop on n1: the rehearsal failed; nothing was changed.
-  On the clone: shop.service has failed.
-  shop.service said: "No module cart"
-  Suspect: shop 2.0 (possible: it owns the failing service).
-Next: 'nanny-ops patch 110 --exclude shop --rehearse' installs the 1 other update.
+110 shop on n1: the update failed in a rehearsal on a clone; nothing was changed
+  Status:     unchanged: the updates broke a clone, and were not installed on the guest
+  Failure:    on the clone: shop.service has failed
+  Log:        No module cart (shop.service)
+  Cause:      shop 2.0 (possible: the failed service belongs to the package)
+  Held:       shop 2.0, until a newer version is available
+  Action:     run 'nanny-ops patch shop --exclude shop --rehearse' to install the other updates, \
+except those that depend on a held version
 Details: nanny-ops patch show ORDER""",
     ),
     "failed reboot": (
         {"reboot_required": True, "reboot_outcome": "refused"},
         "",
         """\
-110 shop on n1: patched, but its reboot failed (refused).
-  The node's policy or a rule forbids the task, or only allows it at other times.
-  It needs a reboot.
-  1 security fix: openssl
+110 shop on n1: updated, but the reboot failed
+  Status:     the node's policy or a rule forbids the task, or only allows it at other times
+  Installed:  openssl (security)
+  Pending:    a reboot is required
+  Safeguards: snapshot taken; health check passed
+  Action:     the reason names the rule, or the next time that is allowed
+              reboot to activate the updates
 Details: nanny-ops patch show ORDER""",
     ),
 }
@@ -176,7 +192,7 @@ def test_patch_show_begins_with_the_order_and_keeps_the_lines_of_a_saved_log(sim
     (why,) = [row["why"] for row in json.loads(run("updates --json").stdout) if row["name"] == "shop"]
     assert why.endswith("Its last patch was rolled back: shop.service has failed.")
     assert shown.startswith("order  ")
-    assert shown.count("shop.service has failed.") == 1
+    assert shown.count("shop.service has failed") == 1
     assert re.search(r"\nsays +Starting shop\n +No module cart\n", shown), shown
     assert json.loads(run(f"{command} --json").stdout)["report"]["evidence"][0]["text"] == LOG.text
 
@@ -207,14 +223,18 @@ def test_a_failure_has_its_exit_code_and_leaves_nothing_open(
     assert [item["state"] for item in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
 
 
-@pytest.mark.parametrize(("result", "code"), [("degraded", 18), ("unknown", 17)])
-def test_headline_and_exit_code_of_a_patch_follow_its_verdict(sim: SimulatedFleet, result: str, code: int) -> None:
+@pytest.mark.parametrize(
+    ("result", "code", "words"),
+    [("degraded", 18, "a service failed"), ("unknown", 17, "the health check could not run")],
+)
+def test_headline_and_exit_code_of_a_patch_follow_its_verdict(
+    sim: SimulatedFleet, result: str, code: int, words: str
+) -> None:
     sim.machines["shop"].reported = {"watch": Watch(result=result, reason="The page gives status 502.")}
     done = run("patch shop --yes")
     assert done.exit_code == code
-    headline = done.stdout.splitlines()[0]
-    assert headline.startswith("110 shop on n1: patched, but ")
-    assert headline.endswith(f"{result}.")
+    assert done.stdout.splitlines()[0] == f"110 shop on n1: updated, but {words}"
+    assert "health check passed" not in done.stdout
     assert done.stdout.count("status 502") == 1
 
 
@@ -224,7 +244,7 @@ def test_patch_takes_several_guests_and_exits_with_the_worst_code(fleet: TestCli
     assert "Patch 110 shop on n1 and 111 wiki on n1 now?" in done.stderr
     assert (done.exit_code, sorted(job.machine.name for job in sim.jobs)) == (14, ["shop", "wiki"])
     ends = [line for line in done.stdout.splitlines() if line[:3].isdigit()]
-    assert ends == ["110 shop on n1: rolled back.", "111 wiki on n1: patched."]
+    assert ends == ["110 shop on n1: rolled back after a failed update", "111 wiki on n1: 1 update installed"]
     assert [item["state"] for item in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
     assert [row["name"] for row in json.loads(run("patch shop,wiki --dry-run --json").stdout)] == ["shop", "wiki"]
 
@@ -242,16 +262,16 @@ def test_the_question_about_last_night_gets_the_report(fleet: TestClient) -> Non
 
     assert "no patch run yet" in ask()
     run("patch shop wiki --yes")
-    assert "shop, wiki: 2 patched" in ask()
+    assert 'Patch run "shop, wiki": 2 guests updated' in ask()
 
 
 def test_the_report_after_a_single_patch_is_that_of_the_patch() -> None:
     run("patch shop wiki --yes")
     assert run("patch 112 --yes").exit_code == 0
     newest = run("report")
-    assert newest.stdout.startswith("log: "), newest.output
+    assert newest.stdout.startswith('Patch run "log": '), newest.output
     assert "--last-run shows" in newest.stderr, newest.output
-    assert run("report --last-run").stdout.startswith("shop, wiki: 2 patched")
+    assert run("report --last-run").stdout.startswith('Patch run "shop, wiki": 2 guests updated')
 
 
 def test_a_dry_run_does_not_say_that_it_patches() -> None:
@@ -287,12 +307,12 @@ def test_patch_does_not_reboot_on_dry_run_with_no_reboot_or_for_a_node(
         ("patch 999", NotFound, "no guest or host '999'"),
         ("reboot pve4", NotFound, "see 'nanny-ops guest list' and 'nanny-ops agent list'. Did you mean 'pve"),
         ("patch db1", Conflict, "start it, or add --start-stopped"),
-        ("patch shop db1", Conflict, "db1 is left out: It is not running"),
+        ("patch shop db1", Conflict, "db1 is skipped: The guest is not running"),
         ("patch shop n1", SettingsError, "Name several guests, or one host."),
         ("patch far", Conflict, "pve3"),
         ("patch backup", NotFound, "'backup'"),
         ("patch lsit", SettingsError, "Did you mean 'nanny-ops patch list'?"),
-        ("reboot cancle", SettingsError, "Did you mean 'nanny-ops reboot cancel ORDER'?"),
+        ("reboot cancle", SettingsError, "Did you mean 'nanny-ops reboot cancel TASK'?"),
     ],
 )
 def test_unknown_or_unusable_target_is_rejected(line: str, kind: type[Exception], said: str) -> None:
@@ -334,7 +354,7 @@ def test_status_and_console_show_the_same_attention_items(fleet: TestClient, sim
     run("patch wiki --yes")
     shown, page = run("status").stdout, html.unescape(fleet.get("/console").text)
     titles = [item["title"] for item in json.loads(run("status --json").stdout)["attention"]]
-    assert "wiki: rolled back" in titles
+    assert "wiki: rolled back after a failed update" in titles
     assert [title for title in titles if title not in page or title not in shown] == []
     assert " of 3 healthy" in shown
     assert "'nanny-ops schedule add'" in shown
@@ -347,7 +367,7 @@ def test_status_names_a_failure_once_and_until_it_is_repaired(sim: SimulatedFlee
 
     sim.machines["wiki"].outcome = "rolled_back"
     run("patch wiki --yes")
-    assert about_wiki() == ["wiki: rolled back"]
+    assert about_wiki() == ["wiki: rolled back after a failed update"]
     sim.machines["wiki"].outcome = "ok"
     run("patch wiki --yes")
     assert about_wiki() == []
@@ -379,8 +399,8 @@ def test_a_rollout_answers_with_its_state_its_failures_and_the_next_command(sim:
         == "ID is waiting: 1 pending.\nFollow it: nanny-ops rollout show ID --watch\n"
     )
     state, cause, command, *_ = said("show May --watch").splitlines()[-7:]
-    assert (state, command) == ("May is halted: 1 failed.", "Go on: nanny-ops rollout retry ID")
-    assert "Suspect: shop 2.0" in cause
+    assert (state, command) == ("May is halted: 1 failed.", "Continue: nanny-ops rollout retry ID")
+    assert "Cause: shop 2.0" in cause
     assert said("abort May") == "ID is aborted: 1 failed.\n  Aborted by op@example.com.\n"
     assert said("start June --careful --name wiki --watch").splitlines() == [
         "ID has started.",
@@ -425,4 +445,4 @@ def test_the_demo_follows_only_its_own_work(
     own = demo.post("/api/orders", {"kind": "reboot", "agent_id": agents["n1"], "vmid": 110})["id"]
     demo.wait_for_orders("the reboot", [own])
     assert [demo.get(f"/api/orders/{one}")["status"] for one in (own, users)] == ["completed", "running"]
-    assert run(f"report {demo_night.SCHEDULE}").stdout.startswith("demo: ")
+    assert run(f"report {demo_night.SCHEDULE}").stdout.startswith('Patch run "demo": ')

@@ -108,7 +108,7 @@ def test_in_a_window_a_table_fits_and_no_word_is_broken(capsys: pytest.CaptureFi
     show(ORDERS, WINDOW, as_json=False)
     said = capsys.readouterr().out.replace("\x1b[1m", "").replace("\x1b[0m", "")
     assert max(map(len, said.splitlines())) <= 80
-    assert said.split()[:5] == ["order", "where", "why", "patch-74d1300f", "lxc"]
+    assert said.split()[:5] == ["task", "where", "why", "patch-74d1300f", "lxc"]
     assert said.split().count("kernel") == 20
     assert "x" * 30 in said
 

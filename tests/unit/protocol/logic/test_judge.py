@@ -87,7 +87,8 @@ def test_a_rollback_that_leaves_a_probe_failing_says_first_that_the_guest_is_not
         ProbeResult(name="tcp 80", stage=stage, healthy=stage == "before") for stage in ("before", "after_rollback")
     ]
     verdict = judge(Facts(patch=order(outcome="rolled_back", probes=probes)))
-    assert (verdict.level, verdict.headlines()[0][:17]) == ("degraded", "It is not healthy")
+    assert verdict.level == "degraded"
+    assert verdict.headlines()[0] == "Status: needs repair: the rollback did not restore a healthy state (tcp 80)"
 
 
 def test_later_probe_replaces_the_first_unless_it_is_unknown() -> None:
@@ -109,9 +110,9 @@ def test_a_rollback_after_the_reboot_says_what_broke_and_what_it_discarded() -> 
     probe = order(service_changes=[LOST])
     facts = Facts(patch=patch, probe=probe, rollback=rollback, state="failed", step="probe", outcome="rolled_back")
     assert judge(facts).headlines() == [
-        "It was rolled back.",
-        "shop.service has failed.",
-        "Data written in the 7 minutes between the snapshot and the rollback is lost.",
+        "Status: restored to the snapshot from before the patch",
+        "Failure: before the rollback: shop.service has failed",
+        "Data loss: changes made from 2027-01-31 02:00:00 to 02:07:00 UTC were discarded",
     ]
 
 
@@ -119,10 +120,14 @@ def test_a_broken_clone_names_cause_and_suspect_and_has_changed_nothing() -> Non
     broken = Rehearsal(result="broken", reason="shop.service has failed.", left="The clone 900001 is left.")
     suspects = [Suspect(name="shop", version="2", why="unit")]
     verdict = judge(Facts(patch=order(0, "rehearsal_failed", rehearsal=broken, suspects=suspects)))
-    assert (verdict.level, verdict.changed, verdict.marks()) == ("failed", False, ["with a clone left"])
+    assert (verdict.level, verdict.changed, verdict.marks()) == (
+        "failed",
+        False,
+        ["waiting for the removal of a clone"],
+    )
     assert verdict.headlines()[1:] == [
-        "On the clone: shop.service has failed.",
-        "Suspect: shop 2 (possible: it owns the failing service).",
+        "Failure: on the clone: shop.service has failed",
+        "Cause: shop 2 (possible: the failed service belongs to the package)",
     ]
 
 
@@ -155,8 +160,8 @@ def test_an_own_check_that_warns_is_no_lost_service_and_is_told_once() -> None:
     worse = ServiceChange(kind="check", name="queue", how="failed", lost=True, text=text)
     said = SavedEvidence(subject="queue", line="12 mails wait")
     verdict = judge(Facts(patch=order(service_changes=[worse], evidence=[said], watch=Watch(result="degraded"))))
-    assert (verdict.level, verdict.marks()) == ("degraded", ["with a worse check"])
-    assert verdict.lines()[1:] == ["The check queue is WARNING now: 12 mails wait."]
+    assert (verdict.level, verdict.marks()) == ("degraded", ["failing a custom check"])
+    assert verdict.lines()[1:] == ["Failure: the check queue is WARNING now: 12 mails wait"]
     assert codes(patch=order(service_changes=[worse, LOST])) == ["service_lost"]
 
 
@@ -164,9 +169,9 @@ def test_the_line_of_a_log_is_quoted_and_what_broke_is_not_repeated() -> None:
     latent = ServiceChange(kind="service", name="db.service", how="disabled", lost=True, text="db.service is disabled")
     said = SavedEvidence(subject="shop.service", line="cart has been removed")
     assert judge(Facts(patch=order(service_changes=[LOST, latent], evidence=[said]))).lines()[1:] == [
-        "shop.service has failed; db.service is disabled.",
-        'shop.service said: "cart has been removed"',
-        "It would lose a service at its next start.",
+        "Status: needs repair: a service will fail at its next start",
+        "Failure: shop.service has failed; db.service is disabled",
+        "Log: cart has been removed (shop.service)",
     ]
 
 
@@ -174,13 +179,15 @@ def test_the_line_of_a_log_is_quoted_and_what_broke_is_not_repeated() -> None:
     ("protection", "advice"),
     [
         (Protection(kind="snapshot", name="nanny-1"), "'nanny-ops snapshot rollback nanny-1'"),
-        (Protection(kind="snapshot", name="nanny-1", removed_since=True), "Check and repair it."),
-        (Protection(kind="backup", name="vzdump-1"), "Check and repair it."),
+        (Protection(kind="snapshot", name="nanny-1", removed_since=True), "Repair the service"),
+        (Protection(kind="backup", name="vzdump-1"), "Or restore the backup from before the patch."),
     ],
 )
 def test_the_advice_to_go_back_names_the_snapshot_of_its_own_order(protection: Protection, advice: str) -> None:
     patch = order(service_changes=[LOST], protection=protection)
-    assert advice in judge(Facts(patch=patch)).remedy("lxc:107", "patch-1", patch.report.snapshot_name())
+    remedy = judge(Facts(patch=patch)).remedy("lxc:107", "patch-1", patch.report.snapshot_name())
+    assert advice in remedy
+    assert ("snapshot rollback" in remedy) is ("snapshot rollback" in advice)
 
 
 @pytest.mark.parametrize("awaits", ["rollback", "check"])

@@ -23,5 +23,5 @@ def test_pause_description_has_its_end_cause_and_resume_command() -> None:
     assert said.startswith("until 2026-01-31 02:15")
     assert "after 3 failures in a row, the last disk_full: /var" in said
     assert said.endswith("'nanny-ops agent resume pve1' ends that")
-    assert "trial order" in describe_pause({"hostname": "pve1", "resting": {**resting, "trial": True}})
+    assert "trial task" in describe_pause({"hostname": "pve1", "resting": {**resting, "trial": True}})
     assert describe_pause({"hostname": "pve1", "resting": None}) == ""

@@ -5,7 +5,11 @@ import pytest
 from nanny_ops.cli.operator.fleet import condition
 
 
-@pytest.mark.parametrize(("is_piped", "shown"), [(False, "no known fault"), (True, "works")])
-def test_only_a_pipe_gets_the_word_works(monkeypatch: pytest.MonkeyPatch, is_piped: bool, shown: str) -> None:
+@pytest.mark.parametrize(
+    ("is_piped", "label", "shown"), [(False, "health status", "no known fault"), (True, "condition", "works")]
+)
+def test_only_a_pipe_gets_the_word_works(
+    monkeypatch: pytest.MonkeyPatch, is_piped: bool, label: str, shown: str
+) -> None:
     monkeypatch.setattr(condition, "is_piped", lambda: is_piped)
-    assert condition.fields({"condition": {"state": "works", "since": None}, "story": None})["condition"] == shown
+    assert condition.fields({"condition": {"state": "works", "since": None}, "story": None})[label] == shown

@@ -12,6 +12,7 @@ __all__ = ["run"]
 def test_task_commands_match_the_order_commands(run: Run) -> None:
     task_id = answer(run, "patch run --guest web1")["id"]
     assert answer(run, "task history") == answer(run, "order list") != []
+    assert run("task history").stdout == run("order list").stdout
     assert answer(run, f"task show {task_id[:12]}") == answer(run, f"order show {task_id}")
     run(f"task cancel {task_id}")
     assert answer(run, f"task show {task_id}")["outcome"] == "cancelled"

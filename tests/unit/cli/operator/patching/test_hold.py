@@ -28,12 +28,12 @@ def test_hold_row_shows_scope_and_expiry() -> None:
 
 def test_hold_change_prints_affected_and_unaffected_orders(capsys: pytest.CaptureFixture[str]) -> None:
     late = UnaffectedOrder(operation_id="patch-1", agent_id="agent-1", target="lxc:100", mode="apply")
-    hold.print_affected_orders(replace(MADE, reaches=2, unreached=[late]), "leaves")
+    hold.print_affected_orders(replace(MADE, reaches=2, unreached=[late]), "skips")
     told = capsys.readouterr()
     assert told.out == ""
     assert told.err == (
         "The change applies immediately: each of 2 waiting tasks skips nginx.\n"
         "Too late for patch-1, a patch on lxc:100 that is already running.\n"
     )
-    hold.print_affected_orders(replace(MADE, reaches=0), "leaves")
+    hold.print_affected_orders(replace(MADE, reaches=0), "skips")
     assert capsys.readouterr().err == ""

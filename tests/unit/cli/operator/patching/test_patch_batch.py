@@ -90,7 +90,7 @@ def test_a_patch_without_its_protection_is_named_and_succeeds(
     said = capsys.readouterr()
     assert ended.value.exit_code == 0
     assert ("web1: ok: 4 packages. Bind mounts" in said.err) is (quiet and bool(cause))
-    assert ("ok, unprotected" in said.out) is (not quiet and bool(cause))
+    assert ("ok, patched without a snapshot" in said.out) is (not quiet and bool(cause))
 
 
 @pytest.mark.parametrize(("fail_on", "code"), [("degraded", 0), ("warning", 9)])

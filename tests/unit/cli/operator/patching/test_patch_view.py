@@ -71,9 +71,7 @@ def test_saved_evidence_is_shown_by_its_end_with_the_decisive_line_and_as_text(
     saved = SavedEvidence(subject="shop.service", kind="log", text=log, line="No such zone")
     show_order(replace(ENDED, report=PatchReport(evidence=[saved])), as_json=False)
     out = capsys.readouterr().out
-    assert [
-        text for text in ("shop.service: log", "No such zone", "line 29", "--json has all") if text not in out
-    ] == []
+    assert [text for text in ("shop.service: log", "No such zone", "line 29", "Add --json") if text not in out] == []
     assert [text for text in ("line 3\n", "\x1b") if text in out] == []
 
 
@@ -111,7 +109,7 @@ def test_open_order_summary_shows_expiry_and_package_limits() -> None:
 def test_running_order_summary_mentions_an_offline_agent() -> None:
     silent = replace(ORDER, status="running", silent_since="2026-01-31T02:00:02Z")
     assert told(silent)["no contact"] == (
-        "its agent has not responded since 2026-01-31 02:00:02 UTC; the script may still be running"
+        "the agent has not responded since 2026-01-31 02:00:02 UTC; the script may still be running"
     )
 
 
@@ -125,7 +123,7 @@ def test_ended_order_still_holding_its_target_shows_the_release_command() -> Non
 def test_why_an_order_waits_names_the_agent_and_the_way_out() -> None:
     agent = {"hostname": "pve1", "status": "active", "health_status": "offline"}
     away = idle_notice(ORDER, {**agent, "last_seen": stamp(now() - timedelta(minutes=20, seconds=1))})
-    assert "pve1 has not fetched this order yet (offline, last seen 20 min ago)" in away
+    assert "pve1 has not fetched this task yet (offline, last seen 20 min ago)" in away
     assert "nanny-ops patch cancel patch-1" in away
     assert "never seen" in idle_notice(ORDER, {**agent, "last_seen": None})
 
@@ -170,8 +168,8 @@ def test_a_failed_pull_is_a_failed_update_only_if_an_update_is_known(
 ) -> None:
     image = ImageUpdate(project="shop", service="web", image="app:1", why="not_pulled", digest=digest)
     order = replace(ENDED, mode="apply", outcome="nothing_to_do", report=PatchReport(images=[image]))
-    patch_result.show_ending(patch_result.of_order("web1", order))
-    assert capsys.readouterr().out == f"web1: {words} of app:1 failed.\n"
+    patch_result.show_task("web1", order)
+    assert capsys.readouterr().out.splitlines()[0] == f"web1: {words} of app:1 failed"
     assert patch_wait.has_failed_updates(order)
 
 
@@ -184,6 +182,6 @@ def test_a_repair_that_lasts_is_named(
     damage = Interrupted(what="nginx (unpacked)", repaired=repaired)
     report = PatchReport(interrupted=damage, rolled_back=outcome == "rolled_back")
     order = replace(ENDED, mode="apply", outcome=outcome, report=report)
-    patch_result.show_ending(patch_result.of_order("web1", order))
+    patch_result.show_task("web1", order)
     show_order(order, as_json=False)
     assert capsys.readouterr().out.count(damage.what) == count
