@@ -129,6 +129,8 @@ def _known_step(
         harmful = (patch.id, patch.request_as(PatchSpec).verifies)
         if today.story and today.condition.may_be_broken and today.story.order_id in harmful:
             return _actions_of(today).adding(note=today.offer.notes), rest
+    elif sequel(tx, patch, verdict):
+        return ResultRecord(), verdict.without(*_SURVIVED)
     elif verdict.reason(*_SURVIVED) and verdict.breakage:
         is_held = own.order_id == patch.id and bool(own.search.held)
         if is_held or own.placed_at > patch.created_at or next_steps.goes_on(tx, patch):

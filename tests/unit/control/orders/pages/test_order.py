@@ -25,7 +25,7 @@ def test_a_result_says_what_was_left_and_why(console: TestClient, fleet: TestCli
     report = {"left": [{"name": "systemd", "why": "phased"}], "probes": [{"name": "port 80"}], "reboot_required": True}
     Reporter(fleet).finish(order := place_patch(fleet, "apply"), "zlib", report=report)
     page = re.sub(r">\s+<", "><", console.get(f"/console/orders/{order}").text)
-    for words in ("Packages changed", "systemd</th><td>Phased update", "It needs a reboot", "port 80"):
+    for words in ("Packages changed", "systemd</th><td>Phased update", "a reboot is required", "port 80"):
         assert words in page
     assert "zlib,1,2,upgrade,True" in console.get(f"/console/orders/{order}/packages.csv").text
 

@@ -15,7 +15,7 @@ def test_output_tail_is_shown_to_operators_but_not_viewers(console: TestClient, 
     assert "Only the end" in page
     page = sign_in_as(fleet, "viewer").get(f"/console/orders/{order}").text
     assert "last line" not in page
-    assert "needs the role operator" in page
+    assert "You need the operator role" in page
 
 
 def test_colors_and_overwritten_text_are_dropped() -> None:

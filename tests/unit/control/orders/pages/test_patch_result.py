@@ -41,9 +41,9 @@ def test_a_good_patch_shows_its_verdict_reboot_packages_and_rollback(
 ) -> None:
     vars(sim.machines["shop"]).update(reboot_required=True, reported={"watch": Watch(result="healthy")})
     page = patched(console, fleet, sim)
-    for words in ("found no new fault", "It was rebooted.", "openssl", "nanny-1"):
+    for words in ("health check passed", "installed; rebooted", "openssl", "nanny-1"):
         assert words in page
-    assert "needs a reboot" not in page
+    assert "reboot is required" not in page
     (link,) = re.findall(r'href="(/console/snapshots/[^"]+)">Roll back', page)
     assert console.get(link).status_code == 200
 
@@ -64,7 +64,7 @@ def test_a_rolled_back_patch_begins_with_the_cause_and_the_next_step(
         reported=reported,
     )
     page = patched(console, fleet, sim)
-    order = ("It was rolled back.", "shop.service has failed", "No cart", "shop 2 (", "runs as before", "Install the 1")
+    order = ("restored to the", "shop.service has failed", "No cart", "shop 2 (", "Data loss", "Install the 1")
     assert sorted(order, key=page.index) == list(order)
     head = page.partition('id="evidence"')[0]
     assert [head.count(words) for words in order] == [1] * len(order)
@@ -73,23 +73,23 @@ def test_a_rolled_back_patch_begins_with_the_cause_and_the_next_step(
     assert "/rollback" not in page
     assert "rollout-" not in page
     attention = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}
-    assert "Suspect: shop 2" in attention["shop: rolled back"]
+    assert "Cause: shop 2 (possible" in attention["shop: rolled back after a failed update"]
 
 
 def test_a_failed_patch_does_not_describe_a_guest_that_was_patched_again(
     console: TestClient, fleet: TestClient, sim: SimulatedFleet
 ) -> None:
     vars(sim.machines["shop"]).update(outcome="rolled_back", reported={"rolled_back": True})
-    assert "runs as before" in patched(console, fleet, sim)
+    assert "fix the cause and patch again" in patched(console, fleet, sim)
     failed = next(job.order.id for job in sim.jobs if job.kind == "apply")
     vars(sim.machines["shop"]).update(outcome="ok", reported={}, packages={"zlib": "2"})
     patched(console, fleet, sim)
     page = console.get(f"/console/orders/{failed}").text
-    assert "runs as before" not in page
-    assert "that patch has succeeded" in page
+    assert "fix the cause and patch again" not in page
+    assert "a later patch succeeded" in page
     vars(sim.machines["shop"]).update(outcome="rolled_back", reported={"rolled_back": True}, packages={"curl": "2"})
     patched(console, fleet, sim)
-    assert "its own page shows the result" in console.get(f"/console/orders/{failed}").text
+    assert "patched again or rolled back since this task" in console.get(f"/console/orders/{failed}").text
 
 
 def test_the_list_of_reports_has_the_result_of_each(console: TestClient, sim: SimulatedFleet) -> None:
@@ -136,7 +136,7 @@ def test_the_overview_gives_the_reason_of_a_held_fix_beside_one_that_was_left(
 
 
 @pytest.mark.parametrize(
-    ("outcome", "told"), [("ok", "No health check has compared"), ("rolled_back", "It is back at its snapshot")]
+    ("outcome", "told"), [("ok", "no health check"), ("rolled_back", "restored to the snapshot")]
 )
 def test_a_patch_without_a_check_does_not_say_how_the_guest_runs(
     console: TestClient, fleet: TestClient, sim: SimulatedFleet, outcome: str, told: str
@@ -148,4 +148,4 @@ def test_a_patch_without_a_check_does_not_say_how_the_guest_runs(
     (patch,) = [job.order.id for job in sim.jobs if job.kind == "apply"]
     page = console.get(f"/console/orders/{patch}").text
     assert told in page
-    assert "runs as before" not in page
+    assert "health check passed" not in page
