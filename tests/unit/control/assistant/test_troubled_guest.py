@@ -8,8 +8,8 @@ from nanny_ops.control.patching.failure import story
 from nanny_ops.protocol.condition import Condition, Story
 from tests.unit.control.assistant.site import Site
 
-SYMPTOM = "GET /export fails since the patch."
-TROUBLED = story.TargetStory(name="web1", story=Story(symptom=SYMPTOM), is_urgent=True)
+SYMPTOM = "GET /export fails since the patch"
+TROUBLED = story.TargetStory(name="web1", story=Story(symptom=f"{SYMPTOM}."), is_urgent=True)
 #: A question, and a part of its answer.
 QUESTIONS = f"""
 the export on web1 stopped working, was it an update? | {SYMPTOM}

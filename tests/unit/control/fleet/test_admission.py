@@ -135,7 +135,7 @@ def test_a_new_token_gives_neither_an_invented_node_nor_one_that_falls_silent_la
         home.lie(stranger, node)
     assert home.places() == before
     (item,) = [one for one in home.api.get("/api/overview").json()["attention"] if stranger in one["detail"]]
-    assert "gets no orders" in item["title"]
+    assert "gets no tasks" in item["title"]
 
 
 def enrol_as_released(home: Cluster, node: str, seconds: int) -> str:

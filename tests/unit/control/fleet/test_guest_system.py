@@ -95,7 +95,7 @@ def test_all_missing_privileges_are_named_for_that_guest(
         ([line("", "ok"), line("qemu/203", "failed", reason="soon.")], {}, "not known yet.*queried every"),
         ([], {"ostype": ""}, "not known yet"),
         ([], {"status": "stopped"}, "start the machine first"),
-        ([], {"ostype": "win11"}, "It runs Windows"),
+        ([], {"ostype": "win11"}, "The guest runs Windows"),
     ],
 )
 def test_undetected_guest_system_error_passes_on_the_reason(

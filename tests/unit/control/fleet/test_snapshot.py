@@ -11,6 +11,7 @@ from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import inventory_store, snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching import patch_record
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.patch_report import PatchReport, Protection
@@ -194,7 +195,7 @@ def test_patch_says_whether_its_target_was_rebooted_since(site: Site) -> None:
 
     def is_rebooted_after(name: str, **values: object) -> bool:
         site.write(lambda tx: order_store.add(tx, replace(patch, id=name, kind="reboot", **values)))
-        return site.write(lambda tx: patch_kind._was_rebooted(tx, patch))
+        return site.write(lambda tx: patch_record.was_rebooted(tx, patch))
 
     later = site.now + timedelta(minutes=1)
     assert not is_rebooted_after("earlier", created_at=site.now - timedelta(days=1))

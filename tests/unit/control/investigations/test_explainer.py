@@ -52,7 +52,7 @@ IMPORT = "line 3, in main: from basket import total"
 LOG = SavedEvidence(
     subject=SERVICE, kind="log", text=f"webshop at 192.0.2.7 starts with --token hunter2\n{IMPORT}\n{ERROR}", line=ERROR
 )
-GUESS = "cart 2 (possible: it owns the failing service)"
+GUESS = "cart 2 (possible: the failed service belongs to the package)"
 CAUSE = "cart 2 has dropped the module basket."
 ANSWER = resolution(
     CAUSE, evidence=[ERROR, "The disk is on fire.", GUESS, IMPORT], resolution_plan="Import cart.basket.\nPatch again."
@@ -163,9 +163,11 @@ async def test_the_answer_stands_in_the_report_the_mail_the_order_and_its_page(n
     (mail,) = night.reports_sent()
     assert (shown.explanation.evidence, patch.verdict) == ([IMPORT, ERROR], verdict)
     assert patch_view.summary(shown)["explanation"].splitlines() == LINES
-    assert LINES in [fact.lines for fact in page.facts]
-    assert [line.strip() for line in night.report().splitlines() if line not in before.splitlines()] == LINES
-    assert [line for line in LINES if line not in mail["body"] or line not in mail["short"]] == []
+    assert list(page.record.values("note")) == LINES
+    added = [line for line in night.report().splitlines() if line not in before.splitlines()]
+    assert [line.replace("Note:", "").strip() for line in added] == LINES
+    assert [line for line in LINES if line not in mail["body"]] == []
+    assert LINES[0] in mail["short"]
     assert CAUSE in mail["html"]
 
 
