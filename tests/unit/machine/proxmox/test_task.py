@@ -73,7 +73,7 @@ def test_failed_task_raises_although_its_request_returned_200(
 
 def test_follow_raises_when_the_task_outlasts_the_deadline() -> None:
     api, time = Recorded(looks=10_000), Time()
-    with pytest.raises(errors.TaskUnfinished, match="after 30 s"):
+    with pytest.raises(errors.TaskUnfinished, match="within 30 s"):
         follow(api, begun(api, "post_lxc_start--ok"), 30, pace=time.pace)
     assert time.now == pytest.approx(1030)
     assert max(time.slept) <= task.MAX_PAUSE

@@ -86,11 +86,12 @@ def test_one_look_shows_kea_beside_bind(recorded: Recorded, tmp_path: Path) -> N
     said = stoppage.examine(context, stdout_of("bind9", tmp_path))
     facts = context.journal.facts
     report = PatchReport(evidence=facts.evidence, suspects=facts.suspects, rolled_back=True)
-    _, what, suspect = judge(Facts(patch=OrderFacts(outcome=Outcome.ROLLED_BACK, report=report))).headlines()
-    assert (what, suspect) == (said, "Suspect: bind9 2 (certain: its installation failed).")
-    assert what.startswith("The installation stopped at bind9. kea-dhcp4-server.service has failed: ")
-    assert "missing parameter 'id'" in what
-    assert what.endswith(f"named.service runs, but would not start again: named-checkconf: {BIND}.")
+    record = judge(Facts(patch=OrderFacts(outcome=Outcome.ROLLED_BACK, report=report))).record()
+    assert list(record.values("failure")) == [f"before the rollback: the{said.removeprefix('The').removesuffix('.')}"]
+    assert list(record.values("cause")) == ["bind9 2 (confirmed: the installation failed)"]
+    assert said.startswith("The installation stopped at bind9. kea-dhcp4-server.service has failed: ")
+    assert "missing parameter 'id'" in said
+    assert said.endswith(f"named.service runs, but would not start again: named-checkconf: {BIND}.")
 
 
 def test_the_package_s_line_comes_first_and_services_that_work_are_not_named(

@@ -79,7 +79,7 @@ class Media:
         result = workflow.run()
         self.report = workflow.report(result)
         facts = OrderFacts(outcome=result.outcome, reason=result.reason, report=self.report)
-        self.told = " ".join(judge(Facts(patch=facts)).headlines())
+        self.told = judge(Facts(patch=facts)).as_text()
         return result
 
     def roll_back(self, *, guards_state: bool) -> JobResult:
