@@ -732,15 +732,16 @@ class TargetVerdict:
 
     def as_text(self) -> str:
         """Return its main fields in one line, for a place that holds a single string, such as the reason of a task."""
-        return phrases.sentences(record_text.labelled(self.record().only(*MAIN_FIELDS)))
+        return phrases.sentences(self.headlines())
 
     def lines(self) -> list[str]:
-        """Return its record as labelled lines. This and the next three methods are kept for released programs."""
+        """Return its record as labelled lines. Released programs call this and the next three methods."""
         return record_text.labelled(self.record())
 
     def headlines(self) -> list[str]:
-        """Return the labelled lines of the main fields."""
-        return record_text.labelled(self.record().only(*MAIN_FIELDS))
+        """Return the labelled lines of the main fields, and of Safeguards if that says how to restore the guest."""
+        way_back: tuple[FieldName, ...] = ("safeguards",) if self.reason(*WAY_BACK) else ()
+        return record_text.labelled(self.record().only(*MAIN_FIELDS, *way_back))
 
     def further(self) -> list[str]:
         """Return the labelled lines of the other fields."""
