@@ -116,7 +116,7 @@ def test_plan_and_patch_follow_the_rule_for_untested_updates(site: Site) -> None
     assert (
         plan.rings[1].targets[0].warning.endswith("no canary gets the same version of node. Such updates are skipped.")
     )
-    assert site.night(if_untested="skip") == "Left (no canary got that version): node."
+    assert site.night(if_untested="skip") == "Left (no canary tested this version): node."
 
 
 def test_a_version_that_a_pin_keeps_away_is_not_offered(site: Site) -> None:

@@ -18,7 +18,8 @@ def test_a_canary_that_loses_a_socket_halts_its_rollout_and_is_not_rebooted(sim:
     rollout = sim.get(key)
     assert (rollout.state, sim.begun(), sim.begun("reboot")) == ("halted", ["test"], [])
     assert rollout.verdict_counts == {"degraded": 1, "pending": 5}
-    assert "test: It has lost a service since its patch. /run/php.sock is gone." in rollout.reason
+    assert "test: Status: needs repair: a service failed after the patch." in rollout.reason
+    assert "Failure: /run/php.sock is gone." in rollout.reason
 
 
 def test_a_rollout_that_halts_on_outcomes_goes_on_after_a_loss(sim: SimulatedFleet) -> None:

@@ -123,7 +123,7 @@ def test_version_limit_lists_differences_from_the_canary_except_its_holds(site: 
     site.sim.run()
     expected = {"versions": ["tls=2", "web=5"], "untested": ["sql"], "if_gone": "halt", "if_untested": "skip"}
     assert site.limit("db") == expected
-    assert site.sim.targets(key)["db"].reason == "Left (no canary got that version): sql."
+    assert site.sim.targets(key)["db"].reason == "Left (no canary tested this version): sql."
 
 
 @pytest.mark.safeguard

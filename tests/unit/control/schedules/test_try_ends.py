@@ -57,7 +57,7 @@ def test_after_a_pending_change_that_prevents_the_start_all_is_installed(databas
     fleet.machines["shop"].pending_changes = ["cores: 64"]
     target = night(fleet, reboot="always")
     assert (target.state, fleet.pending(), fleet.suspects(), fleet.begun("rollback")) == ("succeeded", {}, {}, ["shop"])
-    assert "They were: cores: 64" in fleet.morning_report()
+    assert "changes in Proxmox VE: cores: 64" in fleet.morning_report()
 
 
 def test_the_owner_of_a_port_is_left_out_first_after_a_client_broke(database: Database, now: datetime) -> None:
@@ -112,7 +112,7 @@ def test_a_repaired_installation_gets_its_reboot(database: Database, now: dateti
     target = night(fleet)
     assert (target.state, fleet.booted, fleet.shop.is_healthy) == ("succeeded", 2, True)
     assert (fleet.pending(), sorted(held(target))) == ({"shop": left}, left)
-    assert "needs a reboot" not in fleet.morning_report()
+    assert "waiting for a reboot" not in fleet.morning_report()
     assert ("recheck" in target.orders, fleet.last_report().targets[0].reason) == (True, "")
 
 
