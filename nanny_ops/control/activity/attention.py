@@ -150,14 +150,16 @@ def open_fixes(fleet: Overview, entry: Entry) -> int:
 
 
 def why_deferred(fleet: Overview, entry: Entry) -> str:
-    """Return why the next patch run will not install a guest's security updates; empty if no reason is known."""
+    """Return why a guest's security updates do not simply wait for the next patch run; empty if they do."""
     if entry.upkeep.kept_by == "admin":
         return "excluded"
     if entry.guest.id in fleet.unpatched:
         return "not scheduled"
     if entry.guest.id in fleet.broken_ids:
         return "needs repair"
-    return "held" if open_fixes(fleet, entry) <= 0 else ""
+    if open_fixes(fleet, entry) > 0:
+        return ""
+    return "patch failed" if entry.guest.id in fleet.held.after_failure else "held"
 
 
 def _outages(fleet: Overview) -> Iterator[Item]:

@@ -26,6 +26,8 @@ class HeldUpdates:
     pinned: dict[str, set[str]]
     #: By the id of a machine, the number of its security fixes that are held, or of which its own item tells.
     fixes: dict[str, int]
+    #: The ids of the machines with a security fix among these that is not held, and is missing because a patch failed.
+    after_failure: set[str]
 
 
 def find(
@@ -35,14 +37,17 @@ def find(
     teams = {machine.team_id for machine in machines.by_id.values()}
     updates = defaultdict[str, set[str]](set)
     names = defaultdict[str, set[str]](set, {key: set(state.fixes) for key, state in states.items() if state.fixes})
+    unheld = defaultdict[str, set[str]](set, {key: set(some) for key, some in names.items()})
     for suspect in held_suspects.of_teams(tx, teams):
         for machine in filter(None, map(machines.by_place.get, suspect.targets)):
             updates[held_versions.describe([(suspect.package, suspect.version)])].add(machine.id)
             names[machine.id].add(suspect.package)
+            unheld[machine.id].discard(suspect.package)
     fixes = defaultdict[str, set[str]](set)
     pinned = defaultdict[str, set[str]](set)
     for key, chosen in holds.by_id.items():
         fixes[key].update(chosen.security)
+        unheld[key].difference_update(chosen.security, chosen.overdue)
         if key in machines.by_id and key not in unpatched:
             for name in (*chosen.security, *chosen.overdue, *chosen.others):
                 updates[name].add(key)
@@ -58,7 +63,10 @@ def find(
         if row.name in held:
             fixes[key].add(row.name)
     return HeldUpdates(
-        updates=dict(updates), pinned=dict(pinned), fixes={key: len(some) for key, some in fixes.items()}
+        updates=dict(updates),
+        pinned=dict(pinned),
+        fixes={key: len(some) for key, some in fixes.items()},
+        after_failure={key for key, some in fixes.items() if some & unheld[key]},
     )
 
 

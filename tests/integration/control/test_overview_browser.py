@@ -31,7 +31,8 @@ def site(tmp_path: Path) -> Iterator[tuple[str, PackagedFleet]]:
     """A run has rolled back db1, and is patching web2. Its clock is close to the real one, so no agent seems silent."""
     server = make_server(tmp_path / "data")
     database = open_database(server.settings)
-    sim = PackagedFleet(database, now() - timedelta(minutes=2), GUESTS)
+    sim = PackagedFleet(database, now() - timedelta(seconds=160), GUESTS)
+    sim.guests["db1"].discards = 8
     sim.publish("shop", breaks=("db1",))
     sim.publish("libssl", "curl")
     for machine in sim.machines.values():
@@ -64,9 +65,11 @@ def test_the_overview_shows_a_run_first_and_follows_its_progress(
         assert fits(page)
         page.screenshot(path=SCREENSHOTS / f"overview-during-run-{width}.png", full_page=True)
     sections = page.locator("#overview > *").evaluate_all("all => all.map(one => one.id)")
-    assert sections[0] == "running"
-    assert sections.index("data-loss") < sections.index("figures") < sections.index("nights")
-    expect(page.locator("#data-loss [data-field=data_loss]")).to_contain_text("discarded")
+    assert sections[:3] == ["running", "attention", "figures"]
+    expect(page.locator("#attention [data-field=data_loss]")).to_contain_text("discarded")
+    expect(page.locator("#attention")).to_contain_text("Security updates for 2 guests")
+    expect(page.locator("#attention")).to_contain_text("Not counted here: db1 (patch failed).")
+    expect(page.locator("#security h2")).to_have_text("3 guests with security updates")
     expect(page.get_by_text("Nothing needs attention")).to_have_count(0)
     check_page(page, "overview-during-run")
 

@@ -16,5 +16,5 @@ def test_an_order_that_ends_with_bad_news_is_not_green(console: TestClient, flee
     lost = {"kind": "unit", "name": "shop", "lost": True, "text": "shop no longer runs"}
     Reporter(fleet).finish(place_patch(fleet, "apply"), "zlib", report={"service_changes": [lost]})
     page = console.get("/console/events").text
-    assert "unhealthy after the patch" in page
+    assert "degraded by a failed service" in page
     assert "badge dot ok" not in page
