@@ -64,7 +64,8 @@ def test_a_regression_and_its_downgrade_can_be_read_on_a_phone(
 
     page.goto(guest)
     expect(page.locator("#story p:visible")).to_contain_text(["egression", "not yet in effect", "unit=docker.service"])
-    expect(page.locator("#story p:visible")).to_have_count(3)
+    expect(page.locator("#story dt:visible")).to_have_text(["Status", "Failure", "Action"])
+    expect(page.locator("#story [data-field=failure]")).to_contain_text("/cart fails")
     check(page, "guest-downgraded", page.locator("#story"))
     page.locator("#story summary").click()
-    expect(page.locator("#story").get_by_text("/cart fails.")).to_be_visible()
+    expect(page.locator("#story [data-field=cause]")).to_be_visible()

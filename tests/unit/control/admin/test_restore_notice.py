@@ -27,7 +27,7 @@ def test_newer_holds_and_exclusions_are_announced_once(fleet: TestClient, tmp_pa
     events = database.read_now(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(TEAM)))
     (record,) = [event.payload["record"] for event in events if event.kind == fleet_events.OWN_PROBLEM]
     text = database.read_now(lambda tx: event_text.describe(tx, TEAM, record))
-    assert "2020-01-02 02:30 UTC" in text.title
+    assert "Thu 2 Jan, 02:30 UTC" in text.title
     assert f"the exclusion of {guest['name']} (100); the hold of vim for {guest['name']} (100)." in text.lines[0]
 
 

@@ -241,7 +241,7 @@ def test_the_report_does_not_blame_a_policy_for_a_guest_that_needs_repair(site: 
     site.by_careful_schedule()
     site.run(300)
     report = site.morning_report()
-    assert report.count("since its patch of") == 1
+    assert report.count("Status: needs repair") == 1
     assert "refused" not in report
     assert "policy" not in report
 
