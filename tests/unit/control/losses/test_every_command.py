@@ -51,6 +51,7 @@ STORIES = {
         snapshot prune --keep 0; order cancel <operations>; patch run --guest web1 --apply; patch cancel <operations>
         patch release <operations>; patch run --all --apply; patch batch cancel <patch_batches>; reboot run pve1
         reboot cancel <operations>; reboot now web1 --yes --no-wait; order cancel <operations>
+        task run reboot pve1; task cancel <operations>
         order run reboot pve1; order cancel <operations>; rollout start all --all --apply
         rollout pause <rollouts>; rollout resume <rollouts>; rollout skip-ring <rollouts>
         rollout start again --all --apply; rollout abort <rollouts>

@@ -159,7 +159,7 @@ async def test_run_is_unknown_when_its_supervisor_exits_without_a_result(site: S
     assert not await site.runner().step()
     shown = site.shown(key)
     assert (shown.status, shown.outcome) == ("failed", RunOutcome.UNKNOWN)
-    assert "is gone" in shown.reason
+    assert "ended without a result" in shown.reason
     assert site.launched == [key]
 
 

@@ -144,10 +144,10 @@ def test_a_run_says_whom_it_leaves_out(database: Database, now: datetime) -> Non
     nothing = RunResult(outcome=RunOutcome.NOTHING_TO_DO, reason="No host matched.")
     shown = KIND.to_response(end(database, run, nothing, now))
     assert shown.excluded == excluded
-    assert shown.reason.startswith("No host matched. web1 was left out")
+    assert shown.reason.startswith("No host matched. web1 was skipped")
     told, _ = database.read_now(lambda tx: playbook_run.list_events(tx, ADMIN, run.id, 50, 0, 0, now))
     assert [one["kind"] for one in told] == ["excluded", "ended"]
-    assert told[0]["message"].startswith("web1 was left out")
+    assert told[0]["message"].startswith("web1 was skipped")
 
 
 def test_abandoned_run_of_another_home_fails_after_a_timeout(database: Database, now: datetime) -> None:
