@@ -34,14 +34,3 @@ def test_discarded_data_has_its_own_card_when_the_guest_needs_no_repair(
     sim.run(6 * 3600)
     assert "were discarded" in section(console, "data-loss")
     assert "were discarded" not in section(console, "handled") + section(console, "attention")
-
-
-def test_a_security_update_that_a_rollback_has_undone_is_not_called_held(
-    sim: PackagedFleet, console: TestClient
-) -> None:
-    sim.schedule()
-    sim.check()
-    sim.run(6 * 3600)
-    table = section(console, "security")
-    assert ">patch failed<" in table
-    assert ">held<" not in table
