@@ -91,7 +91,8 @@ def _as_value(sentence: str) -> str:
 
 
 _ROLL_BACK = "`nanny-ops snapshot rollback GUEST`"
-_OR_ROLL_BACK = f"or roll back with {_ROLL_BACK}"
+_DISCARDS = "which discards the changes made since the snapshot"
+_OR_ROLL_BACK = f"or roll back with {_ROLL_BACK}, {_DISCARDS}"
 _SHOW = "`nanny-ops patch show ORDER`"
 _WHY_SKIPPED = f"run {_SHOW} to see why each update was skipped"
 _FIX_OR_WAIT = "fix the cause and patch again, or wait for a newer version; `nanny-ops hold list` shows what is held"
@@ -188,7 +189,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "status",
         "needs repair: the health check passed after the patch, but a service failed later",
         "repair the service",
-        f"{_OR_ROLL_BACK}, which first shows what will be discarded",
+        f"or roll back with {_ROLL_BACK}, which first shows what will be discarded",
         advises="rollback",
     ),
     "down_after_patch": _code(
@@ -213,7 +214,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "failure",
         "the health check could not run",
         "check the services",
-        f"if a service is broken, roll back with {_ROLL_BACK}",
+        f"if a service is broken, roll back with {_ROLL_BACK}, {_DISCARDS}",
         advises="rollback",
     ),
     "moved": _code(

@@ -27,8 +27,8 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     further = [one for one in own.regressions if one is not first and one.is_current and one.is_covered_by(first)]
     patched = f"; last patched at {moment(first.patched_at)}" if first.patched_at else ""
     by_hand = [
-        f"after a repair by hand, run 'nanny-ops patch {named} --dry-run' to verify the fix",
-        f"to accept the failure and patch now, run 'nanny-ops patch {named} --accept-loss'",
+        f"repair the failure by hand, and then run 'nanny-ops patch {named} --dry-run' to verify the fix",
+        f"to accept the failure instead and patch now, run 'nanny-ops patch {named} --accept-loss'",
     ]
     story = Story(
         order_id="" if is_foreign else symptom.patch_id,

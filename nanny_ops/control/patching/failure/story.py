@@ -234,7 +234,10 @@ def _with_offer(story: Story, offer: downgrade_offer.Offer) -> Story:
         others = [*record.values("status"), *record.values("action")]
         brief = story.replacing(status=offer.status, action=offer.actions).adding(note=[*offer.notes, *others])
         return replace(brief, way_back=offer.command, is_brief=True)
-    story = story.replacing(action=[*offer.actions, *record.values("action")]).adding(note=offer.notes)
+    others = record.values("action")
+    if offer.command and others:  # the repair is an alternative to the downgrade, and not its next step
+        others = [f"or {others[0]}", *others[1:]]
+    story = story.replacing(action=[*offer.actions, *others]).adding(note=offer.notes)
     return replace(story, way_back=offer.command or story.way_back)
 
 
@@ -253,7 +256,9 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
         )
     else:
         remedies = verdict.repair_only().actions(target, damage.order_id, way.snapshot, guest=named)
-        story = story.adding(action=[*remedies, f"then run '{patch}'", _accept(named)])
+        other = " or a rollback" if way.snapshot else " or a restore" if verdict.reason("restorable") else ""
+        when = "" if damage.is_only_doubt else f"after a repair{other if verdict.may_go_back else ''}, "
+        story = story.adding(action=[*remedies, f"{when}run '{patch}' to repeat the health check", _accept(named)])
     causes = held_versions.guess(own) or story.as_record().values("cause") or _causes(own)
     return replace(
         story.replacing(cause=causes).adding(note=_unrepaired(own.damaged_at)),
