@@ -35,6 +35,8 @@ def of(tx: Tx, order: StoredOrder, verdict: TargetVerdict | None = None, *, is_s
     details = patch_story.of(tx, order, verdict, is_shown=is_shown).as_record()
     if has_guessed_wrong(order, patch.report):
         details = details.replacing(action=WRONG_GUESS)
+    if _passed_after_rollback(patch.report, verdict):
+        details = details.adding(status="the health check passed after the rollback")
     record = patch_description.record(patch, verdict, details.adding(note=patch_story.sequel(tx, order, verdict)))
     if pins := patch.report.pins:
         record = record.adding(note=pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), pins))
@@ -54,6 +56,11 @@ def was_rebooted(tx: Tx, order: StoredOrder, **filters: str) -> bool:
     same = {"agent_id": order.agent_id, "target": order.target, "outcome": Outcome.OK.value}
     newest, _total = order_store.page(tx, "reboot", [order.team_id], 1, 0, **same, **filters)
     return any(reboot.created_at >= (order.finished_at or order.updated_at) for reboot in newest)
+
+
+def _passed_after_rollback(report: PatchReport, verdict: TargetVerdict) -> bool:
+    results = [probe.healthy for probe in report.probes if probe.stage == "after_rollback"]
+    return verdict.is_restored and bool(results) and all(results)
 
 
 def _with_other_tasks(tx: Tx, order: StoredOrder, verdict: TargetVerdict) -> Patch:

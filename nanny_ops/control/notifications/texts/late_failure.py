@@ -29,7 +29,7 @@ WHAT_FAILS = {
     "check": "custom check {} fails",
     "probe": "probe {} fails",
 }
-_NO_ROLLBACK = "no data was discarded, because a failure during monitoring causes no rollback"
+_NO_ROLLBACK = "this failure caused no rollback, so no data was discarded"
 _SEE_STATUS = "Run 'nanny-ops status' for details."
 
 

@@ -22,6 +22,8 @@ from nanny_ops.protocol.text.plural import counted, with_rest
 _UNDONE_ELSEWHERE = "a rollback, a restore or a downgrade outside nanny-ops removed updates that a patch had installed"
 _UNKNOWN_LOSS = "unknown: a rollback or a restore discards all changes made since its snapshot or backup"
 
+_PINS = "unattended-upgrades skips a held version only if it is pinned; 'nanny-ops hold list' then shows \"apt too\""
+
 
 def of_task(tx: Tx, order: StoredOrder, general: ResultRecord) -> ResultRecord:
     """Return the result of a rollback with its data loss; ``general`` has its reason, and the remedy for a failure."""
@@ -70,7 +72,7 @@ def _rolled_back(tx: Tx, order: StoredOrder) -> ResultRecord:
         f"rolled back{'' if order.parent_id else ' by hand'}; {loss}",
         status=f"restored to the snapshot {snapshot}",
         data_loss=loss,
-        action="check whether the guest received data during that time",
+        action="check whether the guest received data during that time, and enter that data again",
     )
 
 
@@ -83,7 +85,8 @@ def _holds(record: Record, detail: Mapping[str, Any]) -> ResultRecord:
     return result_record.of(
         held=f"{with_rest(detail['packages'], detail['count'])}, until newer versions are available",
         pending=fixes and f"security updates among the held versions: {fixes}",
-        planned="later patches install all other updates",
+        note=_PINS,
+        planned="later patches skip the versions that were undone, and install all other updates",
         action=f"to allow a held version again, run for example: {command}"
         if detail["count"] > 1
         else f"to allow the held version again, run: {command}",

@@ -22,11 +22,13 @@ from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.result_record import RecordField, ResultRecord
 from nanny_ops.protocol.rollout import MAX_TARGETS
 from nanny_ops.protocol.text import phrases
-from nanny_ops.protocol.verdict import DOWN, UPGRADE_REMEDIES
+from nanny_ops.protocol.verdict import DOWN, UPGRADE_REMEDIES, TargetVerdict
 
 ROLLS_BACK = "nanny-ops now rolls the guest back to its snapshot; the run report will show the result"
 #: Reasons of a verdict for which a successful patch is e-mailed, with their words in the subject.
 _IN_SUBJECT = {"no_protection": "no snapshot or backup was taken", "upgrade_to_do": "manual steps are required"}
+
+_DATA_KEPT = "the patch was not rolled back, so no data was discarded"
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 
 
@@ -41,6 +43,8 @@ def describe(tx: Tx, record: Record) -> Text:
         result = with_pinned_fixes(tx, order.team_id, status_update.place(tx, order), result)
     if (step := rule.step_of(tx, record)) is not None and step_event.leads_to_rollback(tx, step):
         result = result.replacing(f"{result.headline}; a rollback follows", planned=ROLLS_BACK, action=None)
+    elif order is not None and order.kind == "patch":
+        result = _with_kept_data(result, order.outcome, patch_verdict.of(order))
     fields = [
         RecordField(name=label.lower(), label=label, values=[value]) for label, value in event_facts.details(record)
     ]
@@ -57,7 +61,7 @@ def of_patch_by_hand(tx: Tx, team_id: str, record: Record) -> Text:
     if not shown:
         happened = event_facts.words(record["kind"].partition(".")[2])
         return Text(f"{record['name']}: patch {happened}", [], event_facts.path(record))
-    results = [(one, with_pinned_fixes(tx, team_id, one.place, target_record.of(tx, one))) for one in shown]
+    results = [(one, _of_target(tx, team_id, one)) for one in shown]
     first, result = results[0]
     path = f"/console/orders/{first.orders.patch}" if first.orders.patch else event_facts.path(record)
     if len(results) == 1:
@@ -101,6 +105,17 @@ def _of_patch(tx: Tx, order: StoredOrder) -> ResultRecord:
     result = patch_record.of(tx, order, verdict)
     warnings = [words for code, words in _IN_SUBJECT.items() if verdict.level == "warning" and verdict.reason(code)]
     return result.replacing("; ".join([result.headline, *warnings]))
+
+
+def _of_target(tx: Tx, team_id: str, target: Target) -> ResultRecord:
+    result = with_pinned_fixes(tx, team_id, target.place, target_record.of(tx, target))
+    return _with_kept_data(result, target.outcome, rollout_verdict.of(target))
+
+
+def _with_kept_data(result: ResultRecord, outcome: str | None, verdict: TargetVerdict) -> ResultRecord:
+    """Say that a broken target has its data. After any other outcome, a rollback may have run unnoticed."""
+    is_kept = outcome in (Outcome.OK, Outcome.UNHEALTHY) and verdict.may_go_back and not result.values("data_loss")
+    return result.adding(note=_DATA_KEPT) if is_kept else result
 
 
 def _of_details(tx: Tx, record: Record) -> ResultRecord:
