@@ -3,7 +3,7 @@
 import re
 import shlex
 
-_NAME = r"[a-z0-9][^\s,]*"
+_NAME = r"[a-z0-9][^\s,()]*"
 _VERSION = r"[^\s,]*\d[^\s,]*"
 _AND = r"(?:, and |, | and )"
 _UPDATES = rf"{_NAME}(?: {_VERSION})?(?:{_AND}{_NAME} {_VERSION})*"
@@ -13,7 +13,7 @@ _IN_RECORD = rf"{_NAME}(?: {_VERSION})?(?:{_AND}(?:\d+ more|{_NAME}(?: {_VERSION
 #: Each has a list of updates as its group. Candidates, and what is "possible", "suspected" or "a guess", blame none.
 _CHARGES = (
     # The field Cause, whose label stands only before its first value, and a headline.
-    rf"(?<!\S)(?<!broke )({_IN_RECORD}) \((?:confirmed|likely)\b",
+    rf"(?<!\S)(?<!broke )(?!broke )({_IN_RECORD}) \((?:confirmed|likely)\b",
     rf"failing after the update of ({_NAME})",
     # The reason of a hold.
     rf"(?<!\S)({_NAME} {_VERSION}) (?:broke \S+(?:, \S+)* \(confirmed|caused a regression on)",

@@ -1,5 +1,6 @@
 """The benchmark of verdicts reads its scenarios, and counts each kind of mistake."""
 
+import re
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,7 @@ from benchmarks._verdicts.sweep import differences, listed
 from benchmarks._verdicts.trial import Search, Trial, saved_trials
 from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.protocol.verdict import Breakage
+from tests.support.golden_message import MESSAGES
 from tests.support.tree import ROOT
 
 HARMFUL = Scenario(file=Path("known/a.sh"), harmful=True, guilty="app", cause="No module")
@@ -103,6 +105,8 @@ def test_an_update_is_named_only_if_a_mail_gives_it_as_the_cause(cause: str, mai
         ("The cause is app 1.1 and libc6 2.36, proven by tests on the guest.", "app libc6"),
         ("Suspect: app 1.1 (likely: it owns the failing service). As likely: cron, at.", "app cron at"),
         ("Run 'nanny-ops patch downgrade\nweb1 openssl --allow-vendor'.", "openssl"),
+        ("app 1.1 broke web1 (confirmed).", "app"),
+        ("Cause: app 1.1 (likely: it is the package)\n  libapp1, at (likely, for the same reason)", "app libapp1 at"),
         ("Suspect: app 1.1 (a guess). As likely: cron.", ""),
         ("The cause is not known yet, and may be among these: app 1.1.", ""),
         ("If an update is the cause, it is one of these: app 1.1, zlib1g 2.", ""),
@@ -123,6 +127,39 @@ def test_the_outlook_of_a_story_names_the_holds() -> None:
 def test_the_words_of_the_product_for_a_cause_are_read_as_blame() -> None:
     assert blamed.updates(held_versions.cause([("app", "1.1")], "guest")) == {"app"}
     assert blamed.updates(Breakage(package="app", version="1.1", why="named").suspect) == {"app"}
+
+
+@pytest.mark.parametrize(
+    ("name", "blames", "holds"),
+    [
+        ("patch-good", "", ""),
+        ("patch-rolled-back", "", "nginx"),
+        ("health-check-failed", "nginx", "nginx"),
+        ("health-check-unknown", "", ""),
+        ("late-failure", "", ""),
+        ("late-regression", "nginx", "nginx"),
+        ("search-found", "openssl", "openssl"),
+        ("search-not-the-updates", "", ""),
+        ("search-unreliable", "", ""),
+        ("search-aborted", "", ""),
+        ("downgrade-unverified", "", "nginx"),
+        ("manual-rollback", "", "acl libssl3 nginx openssl"),
+        ("run-good", "", ""),
+        ("run-rollback", "webshop", "webshop"),
+    ],
+)
+def test_blame_and_holds_are_read_from_the_golden_messages(name: str, blames: str, holds: str) -> None:
+    text = (MESSAGES / f"{name}.txt").read_text()
+    assert (blamed.updates(text), blamed.held(text)) == (set(blames.split()), set(holds.split()))
+
+
+@pytest.mark.parametrize(
+    ("name", "word"), [("health-check-failed", "nginx"), ("late-regression", "nginx"), ("late-failure", "--search")]
+)
+def test_the_first_command_of_a_golden_message_is_the_offered_downgrade(name: str, word: str) -> None:
+    text = (MESSAGES / f"{name}.txt").read_text()
+    first = re.findall(r"'nanny-ops ([^']+)'", text)[0]
+    assert first.split() == blamed.offers(text)[0] == ["patch", "downgrade", "web1", word]
 
 
 def test_a_good_morning_is_wrong_if_a_mail_blames_a_package_of_another_source() -> None:
