@@ -42,26 +42,26 @@ def test_digest_lists_items_needing_attention_before_completed_work(site: Site, 
     night.add(policy={"mode": "apply", "protect": "prefer-snapshot"}, reboot="if-required", rings=TOLERANT)
     (report,) = watch(site, night, 1.5 * HOUR)
     assert (report["title"], report["severity"]) == (
-        "web: 1 rolled back, 2 patched, 1 unprotected",
+        'Patch run "web": 1 guest rolled back; 2 guests updated; 1 guest patched without a snapshot',
         "failure",
     )
     expected = [
         "Sat 31 Jan, 04:00 CET to 04:0",
-        "NEEDS ATTENTION\n- web2 (container 101 on pve1): rolled back",
-        (
-            "Undone: 1 security fix: openssl 3.0.2\n  Fix the problem or hold the update that the reason describes, "
-            "and start the task again.\n"
-        ),
-        "and start the task again.\n  /console/orders/",
-        "- shop (container 103 on pve2): patched unprotected\n  Its storage has no snapshots.",
-        "PATCHED\n- web1: rebooted",
-        "- 1 security fix: openssl; 1 other update",
+        "NEEDS ATTENTION\n- web2 (CT 101 on pve1): rolled back",
+        "security updates undone by the rollback: openssl 3.0.2\n",
+        "Action:     fix the cause and patch again",
+        "\n  /console/orders/",
+        "- shop (CT 103 on pve2): patched without a snapshot\n",
+        "storage has no snapshots",
+        "PATCHED\n- web1 (CT 100 on pve1): 2 updates installed",
+        "Installed:  openssl (security), bash",
+        "Restarted:  the system (reboot)",
         "- Not running: off",
         "Next run: Sun 1 Feb, 04:00 CET",
     ]
     places = [report["body"].index(text) for text in expected]
     assert places == sorted(places)
-    assert report["short"].splitlines()[1].startswith("- web2 rolled back. ")
+    assert report["short"].splitlines()[1].startswith("- web2: rolled back")
     assert report["short"].endswith("Next run: Sun 1 Feb, 04:00 CET")
 
 
@@ -73,7 +73,7 @@ def test_an_update_of_a_third_party_hides_no_pending_security_fix(site: Site, ni
     night.machines["web2"].outcome = "disk_full"
     night.add(rings=TOLERANT)
     report = watch(site, night, 1.5 * HOUR)[-1]
-    assert "Pending: 2 updates, with at least 1 security fix." in report["body"]
+    assert "Pending:    2 updates, including at least 1 security update" in report["body"]
 
 
 def test_digest_is_sent_once_when_the_work_is_done(site: Site, night: ScheduledFleet) -> None:
@@ -93,7 +93,7 @@ def test_digest_waits_for_an_order_that_outlasts_the_window(site: Site, night: S
     night.machines["web2"].seconds = 2400
     night.add()
     assert watch(site, night, HOUR + 2000) == []
-    assert [item["title"] for item in watch(site, night, HOUR)] == ["web: 2 patched"]
+    assert [item["title"] for item in watch(site, night, HOUR)] == ['Patch run "web": 2 guests updated']
 
 
 def test_digest_waits_until_the_rollout_has_evaluated_its_last_order(site: Site, night: ScheduledFleet) -> None:
@@ -107,7 +107,8 @@ def test_digest_waits_until_the_rollout_has_evaluated_its_last_order(site: Site,
     assert site.queued() == []
     night.database.write_now(lambda tx: parent.advance_due(tx, night.now))
     (report,) = site.queued()
-    assert (report["title"], report["severity"]) == ("web: 1 patched, 1 not finished", "warning")
+    assert report["title"] == 'Patch run "web": 1 guest updated; 1 guest not finished'
+    assert report["severity"] == "warning"
 
 
 def test_halt_is_reported_immediately_and_for_each_run_it_blocks(site: Site, night: ScheduledFleet) -> None:
@@ -116,8 +117,8 @@ def test_halt_is_reported_immediately_and_for_each_run_it_blocks(site: Site, nig
     night.add(rings=[{"names": ["web1"]}])
     assert len(watch(site, night, HOUR + 300)) == 1
     halted, blocked = watch(site, night, 3 * HOUR, DAY)
-    assert halted["title"] == "web halted: 1 rolled back, 1 not started"
-    assert (blocked["title"].partition(":")[0], blocked["severity"]) == ("web blocked", "failure")
+    assert halted["title"] == 'Patch run "web" halted: 1 guest rolled back; 1 guest not patched yet'
+    assert (blocked["title"].partition(":")[0], blocked["severity"]) == ('Patch run "web" blocked', "failure")
 
 
 def test_the_report_of_a_schedule_that_waits_names_the_held_suspect(
@@ -129,9 +130,8 @@ def test_the_report_of_a_schedule_that_waits_names_the_held_suspect(
     monkeypatch.setattr(simulated_fleet, "PatchReport", partial(PatchReport, rolled_back=True))
     night.machines["web1"].outcome = "rolled_back"
     night.add(rings=[{"names": ["web1"]}])
-    assert "openssl 3.0.2, a security fix, is held back on web2" in " ".join(
-        watch(site, night, HOUR + 300)[-1]["body"].split()
-    )
+    item = watch(site, night, HOUR + 300)[-1]["body"].partition("- openssl 3.0.2: held on web2\n")[2]
+    assert "Pending:    security updates: openssl\n" in item
 
 
 def test_missed_run_and_run_without_work_each_get_a_report(site: Site, night: ScheduledFleet) -> None:
@@ -142,7 +142,11 @@ def test_missed_run_and_run_without_work_each_get_a_report(site: Site, night: Sc
     night.run(3 * HOUR)
     night.now += timedelta(days=1)
     titles = [item["title"] for item in watch(site, night, 60)]
-    assert titles == ["first: 3 patched", "web: nothing to patch", "web missed: no patch is on record"]
+    assert titles == [
+        'Patch run "first": 3 guests updated',
+        'Patch run "web": nothing to patch',
+        'Patch run "web" missed: no patch was recorded',
+    ]
 
 
 def test_check_reports_guests_with_pending_security_updates(site: Site, night: ScheduledFleet) -> None:
@@ -150,9 +154,10 @@ def test_check_reports_guests_with_pending_security_updates(site: Site, night: S
     night.machines["db1"].packages = night.machines["web2"].packages = {"bash": "5.2"}
     night.start(name="look", policy={"mode": "dry-run"})
     *checks, report = watch(site, night, 300)
-    assert "web1 on pve1: check found 1 update (1 security)" in [item["title"] for item in checks]
-    assert (report["title"], report["severity"]) == ("look: 3 checked, 1 with security updates", "warning")
-    assert "NEEDS ATTENTION\n- web1 (container 100 on pve1): security updates pending\n" in report["body"]
+    assert "web1 on pve1: 1 update pending, including 1 security update" in [item["title"] for item in checks]
+    assert report["title"] == 'Update check "look": 3 guests checked for updates; security updates pending on 1 guest'
+    assert report["severity"] == "warning"
+    assert "NEEDS ATTENTION\n- web1 (CT 100 on pve1): security updates pending\n" in report["body"]
 
 
 def test_a_mailbox_gets_the_report_by_itself_and_in_place_of_the_halt(site: Site, night: ScheduledFleet) -> None:
@@ -161,7 +166,7 @@ def test_a_mailbox_gets_the_report_by_itself_and_in_place_of_the_halt(site: Site
     night.machines["web1"].outcome = "refused"
     night.add(rings=[{"names": ["web1"]}])
     refusal, report = watch(site, night, HOUR + 300)
-    assert (refusal["title"], report["type"]) == ("web1 on pve1: patch refused", "digest")
+    assert (refusal["title"], report["type"]) == ("web1 on pve1: update refused", "digest")
     now = parse_stamp(report["timestamp"])
     assert len(site.database.write_now(lambda tx: outbox.claim(tx, site.target_id, now))[1]) == 1
 
@@ -187,7 +192,7 @@ def test_a_report_that_cannot_be_made_blocks_no_alarm(
     night.run(300)
     site.emit("node.offline", "node/pve2")
     assert [item["title"] for item in site.queued()] == [
-        "once: the report could not be made",
+        "once: the report could not be created",
         "node/pve2: node offline",
     ]
 

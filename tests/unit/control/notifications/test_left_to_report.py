@@ -102,7 +102,7 @@ def test_a_warning_promises_no_run_for_a_held_fix(site: Site, fleet: PackagedFle
     fleet.check()
     assert warned_of(site, fleet) == [["shop", "lab"]]
     (mail,) = sent(site, fleet, "security.waiting")
-    assert ("Held back on shop" in mail["body"]) is not has_newer_version, mail["body"]
+    assert ("Held on shop" in mail["body"]) is not has_newer_version, mail["body"]
 
 
 def test_a_run_next_week_spares_no_warning(site: Site, fleet: PackagedFleet) -> None:

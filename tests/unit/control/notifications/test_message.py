@@ -24,7 +24,7 @@ def test_each_window_has_one_digest_of_its_own_orders(site: Site, night: Schedul
     night.machines["web2"].outcome = "rolled_back"
     night.run(DAY)
     good, bad = site.queued()
-    assert (good["title"], good["severity"]) == ("web: 2 patched", "success")
+    assert (good["title"], good["severity"]) == ('Patch run "web": 2 guests updated', "success")
     assert (bad["data"]["counts"], bad["severity"]) == ({"succeeded": 1, "failed": 1}, "failure")
     assert (bad["data"]["problems"][0]["guest"], bad["data"]["kind"]) == ("web2", "schedule.closed")
 
@@ -34,14 +34,14 @@ def test_a_digest_counts_the_orders_that_agents_hold(site: Site, night: Schedule
     night.add(offline=True)
     issue(night, tmp_path)
     night.run(DAY)
-    assert [item["title"] for item in site.queued()] == ["web: 2 patched"]
+    assert [item["title"] for item in site.queued()] == ['Patch run "web": 2 guests updated']
 
 
 def test_a_rollout_without_a_schedule_has_a_digest(site: Site, night: ScheduledFleet) -> None:
     site.add(rules=["digest"])
     night.start(name="once", window="night")
     night.run(DAY)
-    assert [item["title"] for item in site.queued()] == ["once: 3 patched"]
+    assert [item["title"] for item in site.queued()] == ['Patch run "once": 3 guests updated']
 
 
 def test_a_failure_and_the_halt_are_combined(site: Site, night: ScheduledFleet) -> None:
@@ -50,7 +50,7 @@ def test_a_failure_and_the_halt_are_combined(site: Site, night: ScheduledFleet) 
     night.add()
     night.run()
     combined = message.combine([message.Message(**item) for item in site.queued()])
-    assert combined.title == "web1 on pve1: patch rolled back, and 1 more"
+    assert combined.title == "web1 on pve1: rolled back after a failed update, and 1 more"
     assert "web: rollout halted" in combined.body
 
 

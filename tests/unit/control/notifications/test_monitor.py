@@ -59,8 +59,8 @@ def test_what_is_no_http_url_is_refused(url: str) -> None:
     [
         (f"/ping/{OTHER_UUID}", {}, "no such check"),
         (f"/ping/{OTHER_UUID}", {"is_hosted": True}, "no such check"),
-        (f"/ping/{UUID}", {"is_hosted": True, "is_limited": True}, "too many"),
-        (f"/ping/{SLUG}", {"is_hosted": True, "is_limited": True}, "too many"),
+        (f"/ping/{UUID}", {"is_hosted": True, "is_limited": True}, "rate limit"),
+        (f"/ping/{SLUG}", {"is_hosted": True, "is_limited": True}, "rate limit"),
         (f"/ping/{UUID}", {"proxy_status": 200}, "does not answer as"),
         (f"/api/push/{TOKEN}x", {}, "no such push monitor"),
         (f"/api/push/{TOKEN}", {"is_paused": True}, "paused"),

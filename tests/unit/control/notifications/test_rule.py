@@ -30,7 +30,7 @@ def test_a_dry_run_or_another_guest_is_no_recovery(site: Site) -> None:
     site.emit("patch.ended", outcome="unhealthy", agent_id="a1", mode="apply")
     site.emit("patch.ended", outcome="ok", agent_id="a1", mode="dry-run")
     site.emit("patch.ended", "lxc/102", outcome="ok", agent_id="a1", mode="apply")
-    assert [message["title"] for message in site.queued()] == ["lxc/101: patch left it unhealthy"]
+    assert [message["title"] for message in site.queued()] == ["lxc/101: patch failed the health check"]
 
 
 def test_earlier_foreign_and_filtered_events_are_left_out(site: Site) -> None:

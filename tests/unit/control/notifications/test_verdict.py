@@ -26,10 +26,28 @@ PROBED = {"mode": "apply", "probes": [{"kind": "tcp", "port": 80}]}
 @pytest.mark.parametrize(
     ("machine", "terms", "level", "severity", "words"),
     [
-        ({"service_changes": [LOST]}, {"halt_on": "verdict"}, "degraded", "failure", "1 lost a service"),
-        ({"reboot_required": True}, {}, "warning", "warning", "1 waiting for a reboot"),
-        ({"reboot_required": None}, {"reboot": "if-required"}, "warning", "warning", "1 perhaps in need of a reboot"),
-        ({"outcome": "rolled_back"}, {"rings": [{"accept": ["rolled_back"]}]}, "failed", "failure", "1 rolled back"),
+        (
+            {"service_changes": [LOST]},
+            {"halt_on": "verdict"},
+            "degraded",
+            "failure",
+            ("needs repair", "degraded by a failed service"),
+        ),
+        ({"reboot_required": True}, {}, "warning", "warning", ("waiting for a reboot",) * 2),
+        (
+            {"reboot_required": None},
+            {"reboot": "if-required"},
+            "warning",
+            "warning",
+            ("possibly in need of a reboot",) * 2,
+        ),
+        (
+            {"outcome": "rolled_back"},
+            {"rings": [{"accept": ["rolled_back"]}]},
+            "failed",
+            "failure",
+            ("rolled back",) * 2,
+        ),
     ],
 )
 def test_digest_rollout_and_run_agree_on_the_verdict(
@@ -39,7 +57,7 @@ def test_digest_rollout_and_run_agree_on_the_verdict(
     terms: dict[str, Any],
     level: str,
     severity: str,
-    words: str,
+    words: tuple[str, str],
 ) -> None:
     site.add(rules=["digest"])
     vars(night.machines["web1"]).update(machine)
@@ -48,8 +66,8 @@ def test_digest_rollout_and_run_agree_on_the_verdict(
     (run,) = night.runs()
     assert report["data"]["verdict_counts"] == night.get(run.rollout_id).verdict_counts == {level: 1, "success": 1}
     assert report["severity"] == severity
-    assert words in report["title"]
-    assert words in run.summary
+    assert f"1 guest {words[0]}" in report["title"]
+    assert f"1 {words[1]}" in run.summary
 
 
 def test_a_probe_that_fails_after_the_reboot_is_counted_once_for_its_target(site: Site, night: ScheduledFleet) -> None:
@@ -73,12 +91,12 @@ def test_every_form_begins_with_what_broke_and_keeps_the_suspect(site: Site, nig
     }
     night.add(rings=[{"names": ["web1"]}])
     patch, report = watch(site, night, HOUR + 300)
-    said = ["shop.service has failed", "said: ", "No module named cart", "Suspect: shop 2 (possible", "the 95 seconds"]
+    said = ["shop.service has failed", "Log:", "No module named cart", "shop 2 (possible", "the 95 seconds"]
     for text in (patch["body"], patch["gist"], report["body"], report["short"], report["html"]):
         places = [" ".join(text.split()).index(part) for part in said]
         assert places == sorted(places)
         assert "cron" not in text
-    assert "NEEDS ATTENTION\n- web1 (container 100 on pve1): rolled back" in report["body"]
+    assert "NEEDS ATTENTION\n- web1 (CT 100 on pve1): rolled back" in report["body"]
 
 
 def test_report_mentions_that_an_older_backup_was_used(site: Site, night: ScheduledFleet) -> None:
@@ -87,8 +105,8 @@ def test_report_mentions_that_an_older_backup_was_used(site: Site, night: Schedu
     night.machines["web1"].protection = older
     night.add(policy={"mode": "apply", "protect": "prefer-snapshot"})
     (report,) = watch(site, night, 1.5 * HOUR)
-    expected = "an earlier backup of Sat 24 Jan, 01:00 UTC. No new one was made: Its storage keeps 1 backup."
-    assert expected in " ".join(report["body"].split())
+    assert "only an earlier backup from Sat 24 Jan, 01:00 UTC" in report["body"]
+    assert "no new backup was taken: Its storage keeps 1 backup" in report["body"]
 
 
 def test_guest_is_named_after_three_runs_without_a_patch(site: Site, night: ScheduledFleet) -> None:
@@ -96,7 +114,7 @@ def test_guest_is_named_after_three_runs_without_a_patch(site: Site, night: Sche
     night.machines["web1"].outcome = "disk_full"
     night.add(rings=TOLERANT)
     reports = watch(site, night, 1.5 * HOUR, DAY, DAY)
-    named = ["\n  Not patched for 3 runs or more.\n" in report["body"] for report in reports]
+    named = [" not patched in the last 3 runs\n" in report["body"] for report in reports]
     assert named == [False, False, True]
 
 
@@ -124,7 +142,7 @@ def test_a_guest_that_was_rolled_back_needs_no_reboot(night: ScheduledFleet) -> 
 def test_the_mail_of_a_refused_upgrade_has_no_advice_on_policies(site: Site, release: str, has_advice: bool) -> None:
     site.add()
     site.emit("patch.ended", outcome="refused", reason="It lacks nesting.", agent_id="a1", release=release)
-    assert ("The reason names the rule" in site.queued()[0]["body"]) is has_advice
+    assert ("the reason names the rule" in site.queued()[0]["body"]) is has_advice
 
 
 def test_the_message_about_a_failed_backup_names_the_guest(night: ScheduledFleet) -> None:
@@ -144,4 +162,4 @@ def test_a_title_counts_a_target_under_one_trouble(site: Site, night: ScheduledF
     vars(night.machines["web1"]).update(service_changes=[LOST], reboot_required=True)
     night.add(halt_on=halt_on)
     (report,) = watch(site, night, 1.5 * HOUR)
-    assert report["title"].endswith(f": 1 lost a service, {1 if halt_on == 'verdict' else 2} patched")
+    assert report["title"].endswith(": 1 guest needs repair; 1 guest updated")

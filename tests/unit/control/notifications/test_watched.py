@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.notifications import event_text
+from nanny_ops.control.notifications.texts import task_result
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -65,9 +65,9 @@ def test_a_rollback_is_one_message_and_one_problem(mail: Site, night: ScheduledF
     else:
         web1.probed = BROKEN
     (message,) = play(mail, night, by_hand())
-    assert message["title"].endswith("patch rolled back")
+    assert message["title"].endswith(": rolled back after a failed update")
     assert "rollout" not in f"{message['title']} {message['body']} {message['url']}".lower()
-    assert problems(night) == ["web1: rolled back"]
+    assert problems(night) == ["web1: rolled back after a failed update"]
     web1.outcome, web1.reboot_required = "ok", False
     play(mail, night, by_hand())
     assert problems(night) == []
@@ -95,7 +95,7 @@ def test_the_message_of_a_failed_reboot_announces_the_rollback(mail: Site, night
     web1.reboot_outcome, web1.reboot_end = "not_rebooted", StepEnd.DID_NOT_START
     first = play(mail, night, careful.terms({"select": {"names": ["web1"]}}))[0]
     assert first["data"]["kind"] == "reboot.ended"
-    assert event_text.ROLLS_BACK in " ".join(first["body"].split())
+    assert task_result.ROLLS_BACK in " ".join(first["body"].split())
 
 
 @pytest.mark.parametrize(("outcome", "told"), [("ok", []), ("rollback_failed", ["rollback.ended"])])
