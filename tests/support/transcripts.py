@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from nanny_ops.cli.operator.fleet import status
 from nanny_ops.cli.terminal import table
 from nanny_ops.protocol.text import clock
 from tests.support.tree import ROOT
@@ -20,7 +21,8 @@ _UUID = re.compile(r"(?<=-)[0-9a-f]{8}((-[0-9a-f]{4}){3}-[0-9a-f]{12})?\b")
 
 def use_terminal(monkeypatch: pytest.MonkeyPatch, now: Callable[[], datetime]) -> None:
     """Let commands print tables as on a terminal, with ages by the test's clock."""
-    monkeypatch.setattr(table, "is_window", lambda: True)
+    for module in (table, status):  # status imports the function by name
+        monkeypatch.setattr(module, "is_window", lambda: True)
     monkeypatch.setattr(clock, "datetime", Mock(wraps=datetime, now=lambda _zone: now()))
     monkeypatch.setenv("COLUMNS", "120")
     monkeypatch.setenv("NO_COLOR", "1")

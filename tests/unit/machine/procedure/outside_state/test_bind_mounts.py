@@ -219,7 +219,7 @@ def test_otherwise_it_gets_a_backup_and_the_admin_the_command(media: Media, caus
         media.guest.conf["mp2"] = "/tank/var,mp=/var"
     assert media.patch().outcome is Outcome.UNHEALTHY
     assert f"pct restore {VMID} {media.report.protection.name} --force --storage pool" in media.told
-    assert "It empties mp1 (/cache)" in media.told
+    assert "The restore empties mp1 (/cache)" in media.told
     assert media.node.pve.done("vzsnapshot", "vzrestore") == []
 
 
