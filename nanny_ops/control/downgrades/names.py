@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from nanny_ops.control.advisories import version as versions
+from nanny_ops.control.advisories import version as package_version
 from nanny_ops.control.applications.status import Known
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
@@ -128,7 +128,7 @@ def _may_have_existed(tx: Tx, machine: Machine, name: str, version: str, present
     packages = {name, *(one.name for one in _packages([*machine.updates, *machine.downgraded], name))}
     if any(version in offered for offered in offered_store.first_seen(tx, machine.agent.team_id, packages).values()):
         return True
-    return any(version not in _spellings(one) and versions.is_older("deb", version, one) for one in present)
+    return any(version not in _spellings(one) and package_version.is_older("deb", version, one) for one in present)
 
 
 def _unknown_version(machine: Machine, name: str, version: str, installed: str) -> str:

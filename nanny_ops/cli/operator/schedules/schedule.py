@@ -67,6 +67,13 @@ Zone = Annotated[
 DryRun = Annotated[
     bool, typer.Option("--preview", help="Only show what would happen; store nothing.", rich_help_panel=PANEL)
 ]
+Careful = Annotated[
+    bool | None,
+    typer.Option(
+        help="Use a canary, snapshot, health check and rollback, and reboot if required; implied by a TIME.",
+        rich_help_panel=PANEL,
+    ),
+]
 Upgrade = Annotated[bool, typer.Option("--careful", help=ADD_SAFEGUARDS, rich_help_panel=PANEL)]
 Apply = Annotated[
     bool,
@@ -106,13 +113,7 @@ def add(
     schedule: Name,
     time: Start = None,
     window: Annotated[str, typer.Option(help="The name of its window.", rich_help_panel=PANEL)] = "",
-    careful: Annotated[
-        bool | None,
-        typer.Option(
-            help="Use a canary, snapshot, health check and rollback, and reboot if required; implied by a TIME.",
-            rich_help_panel=PANEL,
-        ),
-    ] = None,
+    careful: Careful = None,
     length: Length = None,
     time_zone: Zone = None,
     only_preview: DryRun = False,
@@ -238,10 +239,7 @@ def change(
             request = careful_defaults.completed(request)
             schedule_option.apply_terms(request, typed, reset)  # what is typed goes before a default
             request["maintenance"] = schedule_option.to_maintenance(request["maintenance"], typed, reset)
-        if time or (old["time"] and not window and (length or time_zone)):
-            request |= {"window": "", "time_zone": old["time_zone"], "duration_seconds": old["duration_seconds"]}
-            time = time or old["time"]
-        request |= _when(window or "", time or "", length, time_zone)
+        request |= _new_when(old, window or "", time or "", length, time_zone)
         if request["maintenance"] is None and not only_preview:
             patch_choice.warn_if_unprotected(request["policy"])
         changed = _replace(client, stored, request, dry=only_preview, may_ask=not (yes or as_json))
@@ -390,6 +388,14 @@ def _replace(client: Client, old: Schedule, request: dict[str, Any], *, dry: boo
         lost_exclusion.warn_of(old, changed, is_stored=not dry)
     lost_exclusion.warn_of_packages(old, changed, is_stored=not dry)
     return changed
+
+
+def _new_when(old: dict[str, Any], window: str, time: str, length: str | None, time_zone: str | None) -> dict[str, Any]:
+    """Return the fields that say when a changed schedule runs; a schedule with a time keeps what was not typed."""
+    if not (time or (old["time"] and not window and (length or time_zone))):
+        return _when(window, time, length, time_zone)
+    kept = {"window": "", "time_zone": old["time_zone"], "duration_seconds": old["duration_seconds"]}
+    return kept | _when(window, time or old["time"], length, time_zone)
 
 
 def _when(window: str, time: str, length: str | None, time_zone: str | None) -> dict[str, Any]:

@@ -14,6 +14,7 @@ from nanny_ops.machine.procedure.health.finding import SILENT, WRONG, Finding, W
 from nanny_ops.machine.procedure.health.kinds import own_checks, web_pages
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.web import pages
+from nanny_ops.protocol.text.plural import counted
 
 #: Relapses of a page that make a lost function; fewer only need attention.
 OFTEN = 3
@@ -67,7 +68,7 @@ class Relapses:
             if count.relapses == earlier.relapses or (count.relapses == 1 and not count.works):
                 continue
             answer = f"gave {pages.describe(result)}" if count.kind == "page" else f"was {result}"
-            predicate = f"fails intermittently: it {answer} in {count.failures} of {count.looks} samples"
+            predicate = f"fails intermittently: it {answer} in {count.failures} of {counted(count.looks, 'sample')}"
             # A check may measure something that hovers around its limit, such as the load.
             weight: Weight = "lost" if count.kind == "page" and count.relapses >= OFTEN else "weak"
             yield loss(item, "unsteady", predicate, weight, WRONG * min(count.relapses, 2))
