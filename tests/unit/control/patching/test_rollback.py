@@ -151,7 +151,7 @@ def test_the_console_says_what_is_lost_and_orders_once(fleet: TestClient, consol
     assert f'href="{page}"' in console.get("/console/guests/guest-100").text
     text = html.unescape(console.get(page).text)
     assert [words for words in ("permanently lost", "started again", "locked (backup)") if words not in text] == []
-    assert "Roll back and lose" not in sign_in_as(fleet, "viewer").get(page).text
+    assert "Roll back and discard" not in sign_in_as(fleet, "viewer").get(page).text
     for _ in range(2):
         answer = submit(console, page, "/console/rollbacks", agent_id="a1", vmid="100", snapshot="nanny-1", key="k")
         assert "<h1>Rollback of" in answer.text

@@ -133,7 +133,7 @@ def test_the_result_and_the_report_name_an_agent_that_is_too_old_for_updaters(si
     site.sim.database.write_now(lambda tx: agent_store.change(tx, site.sim.machines["shop"].node, features=features))
     said = words("nanny-ops patch shop --updaters --yes")
     assert "too old to run updaters" in said
-    assert "Not a package" not in said
+    assert "not managed by the package manager" not in said
     assert "too old to run updaters" in words(f"nanny-ops report {roll_out(site, UPDATERS)}")
     assert "too old" not in words("nanny-ops patch shop --yes")
 

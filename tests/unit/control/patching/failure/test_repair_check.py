@@ -106,7 +106,7 @@ def test_an_accepted_loss_brings_the_guest_back_and_keeps_its_suspect_from_the_o
     patch_wiki(fleet)
     patch_wiki(fleet, accept_loss=True)
     fleet.publish("vim")
-    assert "left out" not in night(fleet)
+    assert "skipped, needs repair" not in night(fleet)
     assert (fleet.pending(), fleet.guests["git"].rollbacks) == ({"git": ["libssl"]}, [])
 
 
