@@ -54,7 +54,8 @@ def test_a_regression_and_its_downgrade_can_be_read_on_a_phone(
     check(page, "overview-regression", page.locator(".nights tbody th").get_by_text("regression"))
 
     page.goto(guest)
-    page.locator("#story").get_by_role("link", name="Search for the cause…").click()
+    page.locator("#story").get_by_role("link", name="Downgrade…").click()
+    page.get_by_role("link", name="Search for the cause…").click()
     check(page, "downgrade-plan", page.get_by_role("button", name="Start the search"))
     page.goto(f"{guest}/downgrade")
     check(page, "downgrade-list", page.get_by_role("link", name="Downgrade…").first)
