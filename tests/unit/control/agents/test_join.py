@@ -114,7 +114,11 @@ def test_a_node_reads_which_checks_are_to_come(fleet: TestClient) -> None:
     found = fleet.get("/api/join/progress").json()
     assert [(agent["node"], agent["settled"]) for agent in found["agents"]] == [("pve1", False), ("pve2", False)]
     checks = {check["name"]: check["why"] or check["state"] for check in found["checks"]}
-    assert (checks["web1"], checks["db1"], checks["far"]) == ("waiting", "The guest is not running.", "Its node has no agent.")
+    assert (checks["web1"], checks["db1"], checks["far"]) == (
+        "waiting",
+        "The guest is not running.",
+        "Its node has no agent.",
+    )
 
 
 def test_an_agent_that_leaves_is_revoked(fleet: TestClient) -> None:

@@ -40,8 +40,9 @@ def test_the_target_fixes_the_scope(site: Site) -> None:
 
 def test_impossible_requests_reach_no_machine(site: Site) -> None:
     cases = {
-        "is stopped": {"vmid": 102}, "no longer exists": {"vmid": 103}, "template": {"vmid": 104}, "runs on pve3": {"vmid": 105},
-        "update it": {"vmid": 101, "agent_id": "a2"}, "describe the problem": {"issue": " " * 20},
+        "is stopped": {"vmid": 102}, "no longer exists": {"vmid": 103}, "template": {"vmid": 104},
+        "runs on pve3": {"vmid": 105}, "update it": {"vmid": 101, "agent_id": "a2"},
+        "describe the problem": {"issue": " " * 20},
     }  # fmt: skip
     for message, fields in cases.items():
         with pytest.raises((Conflict, ValidationFailed), match=message):

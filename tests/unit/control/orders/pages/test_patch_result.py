@@ -135,9 +135,7 @@ def test_the_overview_gives_the_reason_of_a_held_fix_beside_one_that_was_left(
     assert "to install" not in detail
 
 
-@pytest.mark.parametrize(
-    ("outcome", "told"), [("ok", "no health check"), ("rolled_back", "restored to the snapshot")]
-)
+@pytest.mark.parametrize(("outcome", "told"), [("ok", "no health check"), ("rolled_back", "restored to the snapshot")])
 def test_a_patch_without_a_check_does_not_say_how_the_guest_runs(
     console: TestClient, fleet: TestClient, sim: SimulatedFleet, outcome: str, told: str
 ) -> None:
