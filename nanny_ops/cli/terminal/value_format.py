@@ -52,8 +52,8 @@ def moment(stamp: str | None) -> str:
 
 
 def join_first(names: Sequence[str], limit: int, hint: str = "") -> str:
-    """Join at most ``limit`` names and count the rest: ``a, b and 3 more``, followed by ``hint``."""
-    return first_of(names, limit) + (hint if len(names) > limit else "")
+    """Join the first names and count the rest: ``a, b and 3 more``, followed by ``hint``."""
+    return first_of(names, limit) + (hint if len(names) > limit + 1 else "")
 
 
 def printable(text: str) -> str:

@@ -124,7 +124,7 @@ def maintenance_state(state: str, is_plan: bool) -> str:
 
 def names(items: Sequence[object], total: int = 0) -> str:
     """Write ``a, b and c``; of many, or of a page of ``total``, the first and how many more there are."""
-    shown = [short(item, 40) for item in items[:NAMED]]
+    shown = [short(item, 40) for item in (items if max(total, len(items)) == NAMED + 1 else items[:NAMED])]
     if (more := max(total, len(items)) - len(shown)) > 0:
         shown.append(f"{more:,} more")
     return " and ".join(filter(None, (", ".join(shown[:-1]), *shown[-1:])))

@@ -25,8 +25,8 @@ def noun_for(number: float | None, noun: str, several: str = "") -> str:
 
 
 def first_of(names: Sequence[str], limit: int) -> str:
-    """Return the first names, and the number of the others."""
-    return with_rest(names[:limit], len(names))
+    """Return the first names, and the number of the others. A single further name is listed, not counted."""
+    return with_rest(names[:limit] if len(names) > limit + 1 else names, len(names))
 
 
 def with_rest(names: Sequence[str], total: int) -> str:

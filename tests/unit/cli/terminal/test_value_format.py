@@ -39,4 +39,5 @@ def test_label_turns_field_names_into_headings() -> None:
 
 def test_names_beyond_the_limit_are_counted() -> None:
     assert join_first(["a", "b"], 2, " (hint)") == "a, b"
-    assert join_first(["a", "b", "c"], 2, " (hint)") == "a, b and 1 more (hint)"
+    assert join_first(["a", "b", "c"], 2, " (hint)") == "a, b, c"
+    assert join_first(["a", "b", "c", "d"], 2, " (hint)") == "a, b and 2 more (hint)"

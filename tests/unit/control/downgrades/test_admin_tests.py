@@ -226,10 +226,10 @@ def test_only_run_and_ask_need_a_control_plane_that_knows_ask(admin: Workstation
 def test_the_plan_of_a_search_names_some_sources_and_its_json_has_all_packages(
     admin: Workstation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(patch_downgrade, "NAMED_SOURCES", 2)
+    monkeypatch.setattr(patch_downgrade, "NAMED_SOURCES", 1)
     words = ("--search", "--probe", "tcp:80", "--dry-run")
     text, plan = admin.type(*words).stdout, printed_json(admin.type(*words, "--json"))
-    assert text.startswith(f"Updates to test: {', '.join(plan['chosen'][:2])} and 1 more.")
+    assert text.startswith(f"Updates to test: {plan['chosen'][0]} and 2 more.")
     assert "libssl3" not in text
     packages = {one["source"]: [package["name"] for package in one["packages"]] for one in plan["updates"]}
     assert {source: packages[source] for source in plan["chosen"]} == SOURCES
