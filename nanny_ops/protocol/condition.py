@@ -91,6 +91,8 @@ class Story:
     way_back: str = ""
     #: Whether the summary and the next step are enough, as after a downgrade; a view may fold the rest away.
     is_brief: bool = False
+    #: The search for the faulty update that is running, or in which the admin's own test has failed.
+    search_id: str = ""
     #: The same as labelled fields. Null from a control plane before 0.9.0, and in the events that it stored.
     record: ResultRecord | None = None
 
@@ -144,8 +146,8 @@ class Story:
         return ResultRecord(fields=[one for one in self.as_record().fields if one not in shown])
 
     def heading(self, condition: Condition) -> str:
-        """Return the words above the story: the health status, or the rollback of a guest that works again."""
-        if condition.needs_attention or condition.has_failure or not self.lost_data:
+        """Return the words above the story: the health status, or else the last rollback or the search."""
+        if condition.needs_attention or condition.has_failure or not (self.lost_data or self.search_id):
             return condition.words
         return self.as_record().headline or "rolled back"
 

@@ -67,6 +67,8 @@ class SearchStep:
     #: The source packages that were downgraded during the test.
     downgraded: list[str]
     result: TestResult
+    #: Why the probes of the request failed, such as an HTTP status; empty for any other test. It may quote the guest.
+    detail: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

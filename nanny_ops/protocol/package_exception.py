@@ -85,6 +85,8 @@ class PackageException:
     pinned: bool = False
     #: For people, if only some have that pin: the others.
     unpinned_on: str = ""
+    #: The running search that has downgraded this version temporarily; empty for any other hold.
+    search_id: str = ""
     #: The other held packages of the same source, which this suspect may need; lists leave it empty.
     siblings: list[str] = field(default_factory=list)
 
@@ -110,6 +112,8 @@ class PackageException:
         """Return what ends it apart from a date, as words that follow "until"."""
         if not self.version:
             return "it is released"
+        if self.search_id:
+            return "the search ends"
         if self.retry_at and not self.on_trial:
             return f"a run after {self.retry_at[:10]} tries it"
         return "a later run tries it" if self.on_trial else "there is a newer version"

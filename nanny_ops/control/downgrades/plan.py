@@ -170,4 +170,5 @@ def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
         return [*notes, f"{machine.name} has no update that can be downgraded. {rule} {instead}"]
     if listed.symptoms:
         return notes
-    return [*notes, "nanny-ops knows of no failure. If a service fails, choose an update that this service uses."]
+    advice = "If a service fails, downgrade an update that this service uses, or start a search with your own test."
+    return [*notes, f"nanny-ops knows of no failure. {advice}"]

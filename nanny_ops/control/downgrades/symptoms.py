@@ -28,6 +28,8 @@ from nanny_ops.protocol.regression import MAX_ENTRIES, RegressionOrder
 DAMAGE, PROBES = "@damage", "@probes"
 #: The symptoms of one service that begin within this time are one failure.
 SAME_ONSET = timedelta(hours=1)
+#: Characters of the reason of a failed probe.
+MAX_REASON = 300
 _TOO_RARE = "the failure is so rare that its absence during a search would prove nothing"
 
 
@@ -54,7 +56,10 @@ def keys(tx: Tx, machine: Machine, request: DowngradeRequest) -> list[str]:
         return [*(key for key in found if key not in unrelated), PROBES]
     if not request.search or not current:
         return found
-    return [DAMAGE] if DAMAGE in found else _leading_failure(current)
+    if DAMAGE in found:
+        return [DAMAGE]
+    reported = [one for one in current if not one.is_silent]  # as in the story
+    return _leading_failure(reported) if reported else []
 
 
 def _leading_failure(current: Sequence[KnownRegression]) -> list[str]:
@@ -113,6 +118,17 @@ def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
     # After the loss of its baseline, "services" has no result and can still show a repair.
     unread = [one for one in probes if one.healthy is None and one.name != SERVICES]
     return f"the probe {unread[0].name} has no result. {unread[0].reason}".strip() if unread else ""
+
+
+def failed_probes(tx: Tx, check: StoredOrder) -> str:
+    """Return the failed probes of a check, each with its status or error."""
+    found = []
+    for probe in restored(patch_store.report_of(tx, check.id) or {}).probes:
+        if probe.healthy is False:
+            reason = " ".join(probe.reason.split()).removesuffix(".") or "failed"
+            is_named = probe.name.partition(" ")[2] in reason and " " in probe.name
+            found.append((reason if is_named else f"{probe.name}: {reason}")[:MAX_REASON])
+    return "; ".join(found)
 
 
 def _of_probes(report: PatchReport) -> SymptomState:

@@ -18,7 +18,8 @@ from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.guest_state.store import Machine
 from nanny_ops.control.guest_state.undone_fixes import UndoneFixes
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import condition, failure_history, held_versions, story
+from nanny_ops.control.patching.failure import condition, failure_history, held_versions, searches, story
+from nanny_ops.control.patching.failure.searches import RunningSearch
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.reports import wording
 from nanny_ops.control.reports.ends import own_item
@@ -73,7 +74,10 @@ class State:
 def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: datetime) -> dict[str, State]:
     """Return the items by the id of their machine, also those that were seen."""
     found = {}
+    running = {place: one for team_id in person.teams for place, one in searches.in_progress(tx, team_id).items()}
     for told in entries.read(tx, person, history, holds, now):
+        if (search := running.get(told.attempt.machine.place)) and told.attempt.parent_id == search.id:
+            continue
         if (told.entry.needs_attention or told.entry.end) and not _is_settled(tx, told):
             found[told.attempt.machine.id] = _of_entry(told)
     for undone in undone_fixes.find(tx, person.teams, history.machines, holds):
@@ -83,7 +87,11 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         if other is None or other.tone == "ok" or (last and last.is_flawless and other.at == last.at):
             found[undone.machine.id] = _of_undone(undone)
     for key, today in story.by_id(tx, person.teams).items():
-        if today.story and today.needs_attention and (machine := history.machines.by_id.get(key)):
+        if today.story is None or (machine := history.machines.by_id.get(key)) is None:
+            continue
+        if search := running.get(machine.place):
+            found[key] = _of_search(machine, today, today.story, search, found.get(key))
+        elif today.needs_attention:
             found[key] = _of_story(machine, today, today.story, found.get(key))
     excluded = left_alone.excluded(tx, person.teams, now)
     return {key: state for key, state in found.items() if state.condition.has_fault or key not in excluded}
@@ -177,6 +185,24 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     elif not state.record.values("data_loss"):
         state = replace(state, record=state.record.adding(data_loss=last.record.values("data_loss")))
     return replace(state, parent_id=last.parent_id, fixes=last.fixes)
+
+
+def _of_search(machine: Machine, today: TargetStory, told: Story, search: RunningSearch, last: State | None) -> State:
+    """Return the item of a machine on which a search is running. The actions of ``last`` would disturb the search."""
+    record = told.as_record()
+    if last is not None and not record.values("data_loss"):
+        record = record.adding(data_loss=last.record.values("data_loss"))
+    return State(
+        machine=machine,
+        tone="bad" if today.condition.needs_attention else "warn",
+        title=f"{machine.name}: {record.headline}",
+        record=_printable(record),
+        path=f"/console/downgrades/{search.id}",
+        at=search.began_at,
+        causes=frozenset([f"{search.id} {'asks' if search.needs_answer else 'runs'}"]),
+        condition=today.condition,
+        parent_id=last.parent_id if last else "",
+    )
 
 
 def _printable(record: ResultRecord) -> ResultRecord:

@@ -8,6 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.store import Machine
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
+from nanny_ops.control.patching.failure import searches
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
@@ -24,7 +25,7 @@ class UndoneFixes:
 
 
 def find(tx: Tx, team_ids: Iterable[str], machines: Machines, holds: ChosenHolds) -> Iterator[UndoneFixes]:
-    """Yield those of some teams, without the packages that the admin holds by choice."""
+    """Yield those of some teams, without the packages that the admin holds by choice or that a search is testing."""
     for team_id in team_ids:
         histories = {place: own for place, own in Suspects.of_team(tx, team_id).histories.items() if own.undone}
         pending = package_store.pending_named(
@@ -35,5 +36,7 @@ def find(tx: Tx, team_ids: Iterable[str], machines: Machines, holds: ChosenHolds
                 continue
             chosen = holds.by_id[machine.id].security if machine.id in holds.by_id else ()
             fixes = {(row.name, row.candidate) for row in pending.get(place, []) if row.security}
+            if search := searches.in_progress(tx, team_id).get(place):
+                fixes -= search.versions
             if versions := [one for one in own.undone if one in fixes and one[0] not in chosen]:
                 yield UndoneFixes(machine, versions, own.undone_at, own.downgraded)

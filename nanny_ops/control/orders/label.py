@@ -29,8 +29,12 @@ def order_label(order: Order) -> str:
         return _DRAIN_LABELS[order.spec["action"]]
     if order.spec.get("release_upgrade"):
         return "Release upgrade"
-    if order.spec.get("downgrade"):
-        return "Downgrade"
+    if step := order.spec.get("downgrade"):
+        if not step.get("restore"):
+            return "Downgrade"
+        return "Downgrade and reinstallation" if step.get("packages") else "Reinstallation"
+    if order.kind == "downgrade" and order.spec.get("search"):
+        return "Search"
     if order.kind == "rollout" and order.spec.get("by_hand"):
         return "Patch request"
     key = order.spec.get("mode", "") if order.kind == "patch" else order.kind

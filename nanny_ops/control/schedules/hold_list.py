@@ -159,7 +159,8 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
             waiting = [row.name for row in pending.get(target.place, ())]
             felt = [one for one in held if one.version or any(first_match(name, [one.package]) for name in waiting)]
             if felt:
-                found[key] = f"Held: {join_names([f'{one.label} by {one.held_by}' for one in felt])}."
+                holders = [f"{one.label} by {'the running search' if one.search_id else one.held_by}" for one in felt]
+                found[key] = f"Held: {join_names(holders)}."
     for pins in unheld_pins.of_teams(tx, teams):
         key = _key(pins.target)
         found[key] = f"{found.get(key, '')} {unheld_pins.describe([pins])}".strip()
@@ -230,6 +231,7 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
         applies_to=join_names(sorted(target.name for target in targets)) or "the other targets",
         on_trial=not any(item.keeps((suspect.package, suspect.version)) for item in suspect.broken),
         retry_at=stamp(min(suspect.retries)) if suspect.retries else None,
+        search_id=suspect.search_id,
         release_command=_command(suspect.id),
         pinned=bool(targets) and not unpinned,
         unpinned_on=join_names(unpinned) if 0 < len(unpinned) < len(targets) else "",

@@ -1,6 +1,6 @@
 """What the demo prepares after its story, and what it suggests to try."""
 
-from nanny_ops.lab.demo import demo_guests, demo_release, demo_shop
+from nanny_ops.lab.demo import demo_contacts, demo_guests, demo_release, demo_shop
 from nanny_ops.lab.demo.demo_guests import DB, WEB
 from nanny_ops.lab.demo.demo_night import SCHEDULE
 from nanny_ops.lab.demo.stage import Stage, allow_rehearsals
@@ -12,6 +12,7 @@ from nanny_ops.lab.lab import Lab
 FILL = "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
 #: An update that appears after the night, so that a patch by hand has something to install.
 LATER = Deb("demo-fonts", "1.1-1", {})
+EXPORT = f"http://localhost:{demo_contacts.PORT}/export"
 #: Characters before the comment of a suggestion; a longer command pushes only its own comment aside.
 COMMAND_WIDTH = 25
 #: With prices, the assistant can say what a patch costs.
@@ -43,12 +44,15 @@ def suggestions(lab: Lab) -> str:
         f"schedule run {SCHEDULE} --watch": "repeats the patch run; the faulty updates stay held",
         f"hold remove {demo_shop.NEW.name}": "releases that update, so that the next patch breaks db1 again",
         f"patch {WEB} --yes": "installs an update that appeared after the patch run",
+        "patch downgrade mail1 --search --ask --dry-run": "the plan of a search for a faulty update",
         "cve list": "the CVE that is still open",
         "image list": "the Compose project on cache1; its Docker is SIMULATED",
     }
     if lab.real_vmids():
         commands |= {
             "patch db1 --rehearse --include-held demo-shop --yes": "the faulty version breaks only a clone",
+            f"patch mail1 --include-held {demo_contacts.NAME} --yes": "breaks the export on mail1 again",
+            f"patch downgrade mail1 --search --probe {EXPORT}": "then finds that update by bisection",
             "release-upgrade list": "what blocks the upgrade to a made-up Debian 13",
             f"investigate {WEB} --watch": "finds the file system that the demo filled",
         }

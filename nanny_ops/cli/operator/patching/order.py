@@ -148,7 +148,13 @@ def show_orders(client: Client, orders: Sequence[Order | Reboot | Investigation]
         rows = [{**row, **places.of(row), "state": row["outcome"] or row["status"]} for row in rows]
         if not is_piped():
             rows = [row | {"reason": f"Dry run: {row['reason']}"} if _is_dry_run(row) else row for row in rows]
+            rows = [row | _downgraded(row["spec"], places) if row.get("kind") == "downgrade" else row for row in rows]
     show(rows, COLUMNS, as_json=as_json, piped=PIPED)
+
+
+def _downgraded(spec: dict[str, Any], places: Places) -> dict[str, str]:
+    """Return the cells ``where`` and ``host`` of a downgrade for a terminal; scripts get its released target, fleet."""
+    return {"where": spec["name"], "host": places.host(spec["agent_id"])}
 
 
 def _is_dry_run(row: dict[str, Any]) -> bool:
@@ -193,11 +199,14 @@ def read_field(text: str) -> tuple[str, Any]:
 
 def summary(order: Order, places: Places) -> dict[str, Any]:
     """Return the main fields of an order; --json has the rest."""
+    where = places.with_host(order.agent_id, order.target, order.former_guest_id)
+    if order.kind == "downgrade" and not is_piped():
+        where = " on ".join(dict.fromkeys(_downgraded(order.spec, places).values()))
     return {
         "order": order.id,
         "kind": order.kind,
         **({"playbook": order.spec["playbook"]} if order.kind == "playbook" else {}),
-        "where": places.with_host(order.agent_id, order.target, order.former_guest_id),
+        "where": where,
         "status": order.status,
         "outcome": order.outcome,
         "reason": order.reason,

@@ -142,7 +142,9 @@ def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
     if plan.way_back:
         print_lines([f"Next: {plan.way_back}"])
     elif not all(one.refusal for one in plan.updates):
-        print_lines([f"To downgrade an update: nanny-ops patch downgrade {shlex.join(target)} UPDATE"])
+        command = f"nanny-ops patch downgrade {shlex.join(target)}"
+        print_lines([f"To downgrade an update: {command} UPDATE"])
+        print_lines([f"To search for the faulty update, testing by hand: {command} --search --ask"], err=True)
 
 
 def _row(update: DowngradeChoice) -> dict[str, str]:

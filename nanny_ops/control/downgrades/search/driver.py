@@ -15,6 +15,7 @@ from nanny_ops.control.downgrades.search.changes import Changes
 from nanny_ops.control.downgrades.search.trials import Trials
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import confirmation, downgrade_effect, failure_history, recent_updates
+from nanny_ops.control.patching.failure.failure_history import FailedTest
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.result_record import ResultRecord
@@ -140,6 +141,10 @@ class _Driver:
             self._succeed(step)
 
     @property
+    def _has_own_test(self) -> bool:
+        return self._run.spec.ask or bool(self._run.spec.probes)
+
+    @property
     def _is_overdue(self) -> bool:
         return self._search.testing_since is None and self._run.now >= self._run.order.created_at + DEADLINE
 
@@ -164,8 +169,9 @@ class _Driver:
         if untested:
             services = list(dict.fromkeys(one.name for source in untested for one in running[source]))
             return Ending(Outcome.UNKNOWN, results.not_in_effect(machine, untested, services), "unknown", cleared)
-        for source in cleared:
-            recent_updates.remember_try(self._run.tx, machine.place, source, self._run.now)
+        if not self._has_own_test:  # the admin's test may be about another failure than the reported one, or be wrong
+            for source in cleared:
+                recent_updates.remember_try(self._run.tx, machine.place, source, self._run.now)
         return Ending(Outcome.UNHEALTHY, results.not_fixed(machine, self._search, cleared), "stays", cleared)
 
     def _give_up(self, outcome: Outcome, record: ResultRecord) -> None:
@@ -184,9 +190,19 @@ class _Driver:
                 run.wait(run.now + RESTORE_PAUSE, f"The reinstallation was refused: {error.message}")
             return
         progress.symptom, progress.cleared, progress.waits_for = end.symptom, end.cleared, []
+        self._remember_test()
         outcome = Outcome.PARTIAL if progress.on_trial else end.outcome
         named, is_excluded = self._machine.named, self._machine.is_excluded
         run.finish(outcome, results.without_cause(progress, search, end.record, named, is_excluded=is_excluded))
+
+    def _remember_test(self) -> None:
+        """Store the last clear result of the admin's own test with all updates installed, for the target's story."""
+        steps = [one for one in self._search.steps if not one.downgraded and one.result != "unclear"]
+        if self._has_own_test and steps:
+            failed = FailedTest(search_id=self._run.order.id, at=self._run.now, detail=steps[-1].detail)
+            failure_history.record_test(
+                self._run.tx, self._machine.place, failed if steps[-1].result == "fails" else None
+            )
 
     def _succeed(self, found: Conclusion) -> None:
         run, progress, search, place = self._run, self._progress, self._search, self._machine.place
@@ -194,10 +210,10 @@ class _Driver:
         progress.cleared = [source for source in progress.waiting if source not in found.downgraded]
         search.faulty = sorted(found.sources)
         faulty = [one for one in progress.guilty if one.source in found.sources]
-        keys = search.ended if run.spec.ask or run.spec.probes else progress.symptoms
+        keys = search.ended if self._has_own_test else progress.symptoms
         if symptoms.DAMAGE in keys:
             guilty, others = (recent_updates.versions_of(*part) for part in (faulty, self._machine.updates))
-            failure_history.blame_downgraded(run.tx, place, guilty, others)
+            failure_history.blame_downgraded(run.tx, place, guilty, others, is_confirmed=True)
         if keys != [symptoms.DAMAGE]:
             confirmation.confirm(run.tx, place, faulty, keys, run.now)
         run.finish(Outcome.OK, results.found(self._machine, progress, search))

@@ -20,6 +20,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.text.plural import counted, first_of
 
 _NOT_NAMED = "not named"
@@ -147,6 +148,7 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
         f"The search downgrades {count}, and then reinstalls half of the remaining updates at a time.",
         f"It needs at most {counted(max_tests(search), 'step')} to find one faulty update.",
         _test(tx, machine, spec),
+        "The search runs the test first, and changes nothing if the test passes.",
         "The failure will return for some minutes during the search.",
         f"Each step restarts the services that use the changed packages{known}.",
         "Protected services, such as D-Bus and Docker's engine, are not restarted.",
@@ -170,7 +172,8 @@ def _test(tx: Tx, machine: Machine, spec: DowngradeSpec) -> str:
         limit = counted(trials.ANSWER_TIME // _MINUTE, "minute")
         return f"Your own test decides each step. The search waits up to {limit} for each result."
     if spec.probes:
-        return "Your probes decide each step: the test passes if all probes pass."
+        probes = ", ".join(f"{one.kind} {probe_text.subject(one)}" for one in spec.probes)
+        return f"The test passes if {'all these probes pass' if spec.probes[1:] else 'this probe passes'}: {probes}"
     return (
         f"The test is the reported failure: {next(iter(failures.reported(tx, machine).values()), '')} "
         f"If nanny-ops cannot repeat it, each step waits up to {failures.PATIENCE // _MINUTE} minutes for a client "

@@ -69,11 +69,16 @@ def without_cause(
 
 def not_fixed(machine: Machine, search: SearchProgress, sources: Sequence[str]) -> ResultRecord:
     """Return the finding that the failure has another cause."""
+    details = dict.fromkeys(one.detail for one in search.steps if one.detail)
     return result_record.of(
         f"failure continues; the {'tested' if search.left_out else 'recent'} updates are not the cause",
         status="the test fails with and without the updates",
+        failure=[f"your probe: {detail}" for detail in details],
         cause=f"unknown; downgrading {texts.names(sources)} did not fix the failure",
-        action=f"to look for another cause, run 'nanny-ops investigate {machine.named}'",
+        action=[
+            "if the probe failed for another reason, correct the probe and search again" if details else "",
+            f"to look for another cause, run 'nanny-ops investigate {machine.named}'",
+        ],
     )
 
 

@@ -49,8 +49,9 @@ def change(search: SearchProgress, down: Sequence[RecentUpdate], restore: Sequen
     """Return the result of the last test, and what the next step changes."""
     if search.ending is not None:
         return "Installing all updates again."
-    last = search.steps[-1].result
-    lines = [{"works": "The test passed.", "fails": "The test failed.", "unclear": "The test was unclear."}[last]]
+    last = search.steps[-1]
+    result = {"works": "passed", "fails": "failed", "unclear": "was unclear"}[last.result]
+    lines = [f"The test {result}: {last.detail}." if last.detail else f"The test {result}."]
     if restore:
         lines.append(f"Reinstalling {facts.sources(restore)}.")
     if down:

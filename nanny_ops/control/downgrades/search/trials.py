@@ -63,7 +63,7 @@ class Trials:
         states: dict[str, SymptomState] = {key: found[key] for key in progress.symptoms}
         if search.testing_since is None:  # the last check is no test, but it must not contradict the tests
             if "stays" in states.values():
-                self._record("fails")
+                self._record("fails", check)
             return True
         problem = symptoms.unread_probe(run.tx, check, progress.symptoms)
         if check.outcome not in (*GOOD, Outcome.PARTIAL):
@@ -76,7 +76,7 @@ class Trials:
         if result == "unclear":
             search.why_unclear = problem or texts.NO_CLIENT
         progress.symptoms = keys
-        self._record(result)
+        self._record(result, check)
         return True
 
     @property
@@ -85,7 +85,9 @@ class Trials:
         spec = self._run.spec
         return [*self._progress.symptoms, *(self._search.reported[:1] if spec.ask or spec.probes else ())]
 
-    def _record(self, result: TestResult) -> None:
+    def _record(self, result: TestResult, check: StoredOrder | None = None) -> None:
+        has_probe_failed = result == "fails" and bool(self._run.spec.probes)
+        detail = symptoms.failed_probes(self._run.tx, check) if check and has_probe_failed else ""
         downgraded = sorted({one.source for one in self._progress.on_trial})
-        self._search.steps.append(SearchStep(downgraded=downgraded, result=result))
+        self._search.steps.append(SearchStep(downgraded=downgraded, result=result, detail=detail))
         self._search.testing_since = None

@@ -12,7 +12,8 @@ from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import batches, prune
-from nanny_ops.control.patching.failure import story
+from nanny_ops.control.patching.downgrade import PARENT_KIND
+from nanny_ops.control.patching.failure import searches, story
 from nanny_ops.control.patching.failure.failure_history import name_of
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.rollouts import view as rollout_view
@@ -143,6 +144,9 @@ def cancel(context: Context, key: str) -> Found:
         return
     subject = f"of {name_of(context.tx, order)}" if order.agent_id else order.request.get("playbook", order.id)
     has_started = order.status == Status.RUNNING
+    if order.kind == PARENT_KIND:
+        yield _cancelled_downgrade(order, is_search=searches.is_search(context.tx, order.id))
+        return
     end = "is stopped, and what it has changed so far stays" if has_started else "will not run"
     text = f"The {order_kind.find(order.kind).noun} {subject} {end}."
     yield Loss(code="work", text=text, names=[order.id], final=has_started, asks=has_started)
@@ -221,6 +225,18 @@ def _order(context: Context, key: str, kind: AnyKind | None = None) -> StoredOrd
     order = order_service.get(context.tx, context.person, key, kind)
     order_kind.find(order.kind).authorize(context.person, order.team_id)
     return order
+
+
+def _cancelled_downgrade(order: StoredOrder, *, is_search: bool) -> Loss:
+    has_started = order.status == Status.RUNNING
+    if not has_started:
+        end = "will not run"
+    elif is_search:
+        end = "ends without a result, and all updates that it downgraded are installed again"
+    else:
+        end = "ends after its running step, and an update that is already downgraded stays downgraded"
+    text = f"The {'search' if is_search else 'downgrade'} on {order.spec.name} {end}."
+    return Loss(code="work", text=text, names=[order.id], final=has_started and not is_search, asks=has_started)
 
 
 def _unprotected(names: list[str]) -> Loss:

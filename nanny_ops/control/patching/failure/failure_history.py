@@ -54,6 +54,16 @@ MAX_HARMFUL = 8
 
 
 @dataclass(frozen=True, kw_only=True)
+class FailedTest:
+    """The admin's own test, which failed in a search that found no faulty update."""
+
+    search_id: str
+    #: The end of the search, and why the probes failed.
+    at: datetime
+    detail: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class FailureHistory:
     """A target after its patches so far."""
 
@@ -117,15 +127,22 @@ class FailureHistory:
     unread: list[str] = field(default_factory=list)
     #: The packages that it has left once for an unproven suspect of another target, until they are installed.
     delayed: list[str] = field(default_factory=list)
+    #: It is outdated after the next patch or downgrade; see :attr:`current_failed_test`.
+    failed_test: FailedTest | None = None
     #: The history before the last patch, which is judged again after a reboot or a late result.
     before: "FailureHistory | None" = None
 
     @property
     def is_open(self) -> bool:
         """Return whether anything of a failure is left."""
-        if self.has_observations:
+        if self.has_observations or self.current_failed_test:
             return True
         return bool(self.has_failed or self.damage or self.loss or self.suspects or self.released or self.allowed)
+
+    @property
+    def current_failed_test(self) -> FailedTest | None:
+        """Return the admin's failed test, unless a patch or a downgrade was placed since."""
+        return self.failed_test if self.failed_test and self.failed_test.at > self.placed_at else None
 
     @property
     def has_observations(self) -> bool:
@@ -465,11 +482,22 @@ def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now
         put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
 
 
-def blame_downgraded(tx: Tx, place: Place, guilty: Collection[Version], installed: Collection[Version]) -> None:
+def record_test(tx: Tx, place: Place, failed: FailedTest | None) -> None:
+    """Record that the admin's own test has failed, or with None that it has passed."""
+    if (status := patch_status_store.find(tx, *place)) is not None and of(status).failed_test != failed:
+        put(tx, status, replace(of(status), failed_test=failed))
+
+
+def blame_downgraded(
+    tx: Tx, place: Place, guilty: Collection[Version], installed: Collection[Version], *, is_confirmed: bool = False
+) -> None:
     """Record that the downgrade of some versions has repaired a target, which clears those that it still runs."""
     if (status := patch_status_store.find(tx, *place)) is not None:
         own = of(status)
-        put(tx, status, replace(own, search=own.search.without(installed).blaming(guilty)))
+        search = own.search.without(installed).blaming(guilty)
+        if is_confirmed:
+            search = replace(search, proven=list(dict.fromkeys([*search.proven, *guilty])))
+        put(tx, status, replace(own, search=search))
 
 
 def repaired(tx: Tx, place: Place, order_id: str, now: datetime) -> None:

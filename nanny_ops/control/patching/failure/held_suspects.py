@@ -12,7 +12,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import held_versions, pinning
+from nanny_ops.control.patching.failure import held_versions, pinning, searches
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store.offered_store import Version
@@ -40,6 +40,8 @@ class HeldSuspect:
     is_held_once: bool = False
     #: The other suspects of its source package.
     siblings: list[Version] = field(default_factory=list)
+    #: The running search that has downgraded it, if that is the only reason for the hold.
+    search_id: str = ""
 
     @property
     def id(self) -> str:
@@ -50,6 +52,8 @@ class HeldSuspect:
     @property
     def charge(self) -> str:
         """Return the predicate of a sentence on what it has broken."""
+        if self.search_id:
+            return f"is temporarily downgraded on {self.broken[0].name} by a running search for the faulty update"
         limit = " (other guests and hosts skip the update for one run only)" if self.is_held_once else ""
         return held_versions.charge((self.package, self.version), self.broken, self.siblings) + limit
 
@@ -91,9 +95,24 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
                     held.retries.append(retry_at)
     statuses = patch_status_store.get_many(tx, [team_id], {place for held in found.values() for place in held.targets})
     return [
-        replace(held, pinned=_pinned_on(held, statuses), siblings=suspects.siblings(version))
+        replace(
+            held,
+            pinned=_pinned_on(held, statuses),
+            siblings=suspects.siblings(version),
+            search_id=_search_of(tx, suspects, held),
+        )
         for (version, _), held in found.items()
     ]
+
+
+def _search_of(tx: Tx, suspects: Suspects, held: HeldSuspect) -> str:
+    version = held.package, held.version
+    if not all(version in one.undone for one in held.broken):
+        return ""
+    running = searches.in_progress(tx, held.team_id).items()
+    return next(
+        (one.id for place, one in running if version in one.versions and held.broken == [suspects.of(place)]), ""
+    )
 
 
 def _pinned_on(held: HeldSuspect, statuses: Mapping[Place, Upkeep]) -> set[Place]:

@@ -38,6 +38,8 @@ def charge(
         return f"broke a clone of {_names(proven)}, which has no network{together}"
     if names := _names(item for item in on_guest if version in item.search.proven):
         return f"broke {names} (confirmed){together}"
+    if names := _names(item for item in broken if version in confirmed_by_downgrade(item)):
+        return f"broke {names} (confirmed: a downgrade fixed the failure)"
     if broken and all(version in item.refused_here for item in broken):
         return f"failed to install on {_names(broken)}"
     if broken and all(version in item.undone and version in item.downgraded for item in broken):
@@ -48,6 +50,11 @@ def charge(
     if names := _names(item for item in broken if version not in item.undone or version in item.accused):
         return f"was in a failed patch of {names}" if is_stored else f"is suspected of having broken {names}"
     return f"was rolled back by an admin on {_names(broken)}"
+
+
+def confirmed_by_downgrade(own: FailureHistory) -> list[Version]:
+    """Return the held versions that a search or a single downgrade has confirmed as the cause of a failure."""
+    return [version for one in own.regressions if one.confirmed for version in one.held]
 
 
 def undone(versions: Sequence[Version], downgraded: Collection[Version]) -> list[str]:

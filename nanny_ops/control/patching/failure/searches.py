@@ -3,7 +3,7 @@
 A search ends a failure and brings it back on purpose, restarts services, and reports its own result.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
@@ -11,6 +11,9 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.downgrade import PARENT_KIND
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.downgrade_run import SearchQuestion
 from nanny_ops.protocol.text.clock import parse_reported
 
 #: The number of a team's last downgrades and searches that are read.
@@ -21,6 +24,27 @@ MAX_READ = 100
 class _Spec:
     place: Place
     search: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class _State:
+    candidates: list[RecentUpdate] = field(default_factory=list)
+    question: SearchQuestion | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Result:
+    search: _State | None = None
+
+
+@dataclass(frozen=True)
+class RunningSearch:
+    """A search that has not ended. A hold of one of its ``versions`` on its target is temporary."""
+
+    id: str
+    began_at: datetime
+    versions: frozenset[Version]
+    needs_answer: bool
 
 
 @dataclass(frozen=True)
@@ -46,8 +70,22 @@ def is_search(tx: Tx, order_id: str) -> bool:
 
 def running(tx: Tx, team_id: str) -> set[Place]:
     """Return the targets of a team on which a search runs."""
-    specs = [order.request_as(_Spec) for order in order_store.open_of_kind(tx, team_id, PARENT_KIND)]
-    return {spec.place for spec in specs if spec.search}
+    return set(in_progress(tx, team_id))
+
+
+def in_progress(tx: Tx, team_id: str) -> dict[Place, RunningSearch]:
+    """Return the running searches of a team with their states, by their targets."""
+
+    def read() -> dict[Place, RunningSearch]:
+        found = {}
+        for order in order_store.open_of_kind(tx, team_id, PARENT_KIND):
+            if (spec := order.request_as(_Spec)).search:
+                state = order.result_as(_Result).search or _State()
+                versions = frozenset((one.name, one.version) for update in state.candidates for one in update.packages)
+                found[spec.place] = RunningSearch(order.id, order.created_at, versions, state.question is not None)
+        return found
+
+    return tx.found(("running searches", team_id), read)
 
 
 def last(tx: Tx, team_id: str) -> dict[Place, Search]:

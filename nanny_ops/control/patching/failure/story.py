@@ -18,6 +18,8 @@ from nanny_ops.control.patching.failure import (
     next_steps,
     recent_updates,
     regression_story,
+    search_story,
+    searches,
     way_back,
 )
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
@@ -87,7 +89,12 @@ def at(tx: Tx, team_id: str, place: Place) -> TargetStory:
 
 def of_team(tx: Tx, team_id: str) -> dict[Place, TargetStory]:
     """Return those of a team by place, also of destroyed guests; a target that is missing is :data:`SOUND`."""
-    return tx.found(("stories", team_id), lambda: _of_histories(tx, team_id, failure_history.of_team(tx, team_id)))
+
+    def read() -> dict[Place, TargetStory]:
+        searched = dict.fromkeys(searches.running(tx, team_id), FailureHistory())
+        return _of_histories(tx, team_id, searched | failure_history.of_team(tx, team_id))
+
+    return tx.found(("stories", team_id), read)
 
 
 def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
@@ -170,14 +177,21 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
         tx, team_id, [place for place, own in histories.items() if own.damage or own.first_symptom]
     )
     suspects = Suspects.of_team(tx, team_id) if any(own.held for own in histories.values()) else None
-    found = {}
+    found, running = {}, searches.in_progress(tx, team_id)
     for place, own in histories.items():
-        if not own.is_open:
+        if not own.is_open and place not in running:
             found[place] = SOUND
             continue
         named = naming.of_target(tx, team_id, place, own.name)
         held = suspects.own_held(place) if suspects else []
-        found[place] = _of_history(tx, place, own, named, held, ways.get(place))
+        told = _of_history(tx, place, own, named, held, ways.get(place))
+        if search := running.get(place):
+            lasting = held_versions.held(own, [one for one in held if one not in search.versions])
+            story = search_story.while_running(told.story, search, own, lasting)
+            told = replace(told, story=story, offer=downgrade_offer.Offer())
+        elif test := own.current_failed_test:
+            told = replace(told, story=search_story.with_failed_test(told.story, test))
+        found[place] = told
     return found
 
 
@@ -338,5 +352,7 @@ def _of_harm(own: FailureHistory, harm: Harm) -> Story:
 
 def _causes(own: FailureHistory) -> list[str]:
     versions = (*own.search.blamed, *own.proven_by_tries, *own.search.pool)
-    causes = held_text.causes({one: own.proof_of(one) for one in versions})
-    return [*causes, *held_versions.undone(own.undone, own.downgraded)]
+    proofs = {one: own.proof_of(one) for one in versions}
+    proofs.update((one, "guest") for one in held_versions.confirmed_by_downgrade(own) if one in own.undone)
+    unconfirmed = [one for one in own.undone if proofs.get(one) != "guest"]
+    return [*held_text.causes(proofs), *held_versions.undone(unconfirmed, own.downgraded)]

@@ -47,7 +47,7 @@ def test_the_command_of_the_mail_ends_the_symptom_by_a_careful_patch(node: Node)
     assert check["regression_check"]["alone"]
     assert node.story().lines()[:2] == [
         "Status: a downgrade fixed the failure",
-        "Cause: nginx 2 (downgraded by an admin)",
+        "Cause: nginx 2 (confirmed)",
     ]
     assert messages(node, "downgrade.ended")[0].title == "web1: nginx downgraded; the failure is fixed"
     assert messages(node, "patch.ended")[2].title.partition(": ")[2].startswith("downgrade")

@@ -382,7 +382,10 @@ def test_no_search_is_offered_for_a_known_cause_that_cannot_be_downgraded(admin:
 
 def test_a_healthy_guest_is_offered_no_package(admin: Admin) -> None:
     admin.node.monday()
-    assert COMMAND.findall(typed("patch downgrade web1").output) == [("", "patch downgrade web1 UPDATE")]
+    assert COMMAND.findall(typed("patch downgrade web1").output) == [
+        ("", "patch downgrade web1 UPDATE"),
+        ("", "patch downgrade web1 --search --ask"),
+    ]
 
 
 @pytest.mark.parametrize("guilty", ["", "nginx"])

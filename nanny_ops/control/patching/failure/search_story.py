@@ -1,0 +1,43 @@
+"""What a search for the faulty update changes in the story of its target."""
+
+from dataclasses import replace
+
+from nanny_ops.control.patching.failure.failure_history import FailedTest, FailureHistory
+from nanny_ops.control.patching.failure.searches import RunningSearch
+from nanny_ops.protocol import held_text
+from nanny_ops.protocol.condition import Story
+from nanny_ops.protocol.text import local_times
+
+
+def while_running(story: Story | None, search: RunningSearch, own: FailureHistory, held: list[str]) -> Story:
+    """Return a story without its causes and actions, which describe a trial state. ``held`` has the other holds."""
+    story = story or Story()
+    temporary = held_text.describe(one for one in own.undone if one in search.versions)
+    headline = "search for the faulty update is running"
+    action = f"to follow the search, run 'nanny-ops task watch {search.id}'"
+    if search.needs_answer:
+        headline = "search for the faulty update is waiting for your answer"
+        action = "answer the question on the console page of the search, or in the terminal that started the search"
+    record = story.as_record().only("failure", "log", "data_loss")
+    record = record.replacing(
+        headline,
+        status="a search is running, and downgrades updates temporarily to test them",
+        held=[temporary and f"{temporary}, temporarily until the search ends", *held],
+        planned="the search installs all updates again, except a faulty update and the updates that need it",
+        action=action,
+    )
+    return replace(story.with_record(record), way_back="", is_brief=False, search_id=search.id)
+
+
+def with_failed_test(story: Story | None, test: FailedTest) -> Story:
+    """Return a story with the last result of the admin's own test. No check repeats that test, so it is no status."""
+    fact = f"your test failed with all updates installed, in the search that ended {local_times.moment(test.at)}"
+    if story is not None:
+        return story.adding(note=fact)
+    return Story(search_id=test.search_id).replacing(
+        "your last test failed",
+        status=fact,
+        failure=test.detail,
+        note="nanny-ops does not repeat that test, and its own checks found no failure",
+        action=f"for the result of the search, run 'nanny-ops task show {test.search_id}'",
+    )
