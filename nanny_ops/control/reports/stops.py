@@ -78,7 +78,8 @@ def items(tx: Tx, subject: Subject, *, is_explained: bool) -> Iterator[ReportIte
     nodes = maintenance_store.progress_of(parent).nodes if parent and parent.kind == "maintenance" else []
     left = _not_restored(tx, nodes)
     if state in STOPS:
-        record = _record(tx, subject, STOPS[state]).adding(status=_node_states(nodes), note=map(phrases.value, left))
+        notes = [phrases.value(text) for text in left if text not in " ".join(failure)]
+        record = _record(tx, subject, STOPS[state]).adding(status=_node_states(nodes), note=notes)
         record = record.adding(failure=failure) if STOPS[state].tone == "bad" else record.adding(status=failure)
         yield ReportItem(name=subject.label, tone="bad" if left else STOPS[state].tone, path=path).with_record(record)
     elif left:
@@ -117,6 +118,8 @@ def _node_state(node: MaintenanceNode) -> str:
     done = [word for word, is_done in (("updated", node.patched), ("rebooted", node.rebooted)) if is_done]
     step = _STEPS.get(node.step, node.step)
     states = {"pending": "not started", "running": f"stopped at {step}", "failed": f"failed at {step}"}
+    if node.drained:  # a forced abort sets the state failed, although nothing has failed
+        states["failed"] = states["running"]
     states |= {"done": "back in service" if done else "finished", "skipped": "skipped"}
     return ", ".join([*done, states.get(node.state, node.state), *(["still in maintenance"] if node.drained else [])])
 

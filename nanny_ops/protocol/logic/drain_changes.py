@@ -17,7 +17,7 @@ SETTINGS = {
     FAILBACK: "failback off for {}",
     REBALANCE: "{} off",
 }
-_NO_RECOVERY = "which prevents recovery from a failed disk"
+_NO_RECOVERY = "which prevents recovery from the loss of a disk"
 _UNSET_NOOUT = "run 'ceph osd unset noout'"
 
 

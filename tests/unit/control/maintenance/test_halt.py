@@ -13,6 +13,7 @@ from nanny_ops.machine.drain import evacuation
 from nanny_ops.machine.drain.journal import Journal
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
 from nanny_ops.protocol.logic import drain_changes
+from nanny_ops.protocol.text import phrases
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
@@ -54,8 +55,8 @@ def test_ceph_heals_after_an_osd_has_not_started(site: Site, ceph: Ceph) -> None
     assert ceph.flags == set()
     for text in (*admin.mails(), admin.status()):
         assert "osd.3 (root=default,host=pve1) is down" in text
-        assert HA_MODE in text
-        assert AWAY in text
+        assert phrases.value(HA_MODE) in text
+        assert phrases.value(AWAY) in text
         assert "noout" not in text
         assert "mute" not in text
     site.pve.time += DOWN_OUT_INTERVAL
@@ -151,8 +152,7 @@ def test_a_halt_names_the_newest_place_of_a_guest_that_was_moved_by_hand(site: S
     assert [guest.location for guest in running.nodes[0].guests] == ["pve2"]
     key = site.after(400).id
     shown = site.database.read_now(lambda tx: KIND.to_detail(tx, order_store.find(tx, key), site.now))
-    assert f"guests of pve1 last seen on {place}: 100\n" in admin.mails()[-1]
-    for told in (admin.status(), drain_changes.left(shown.nodes)):
+    for told in (admin.mails()[-1], admin.status(), drain_changes.left(shown.nodes)):
         assert f"Guests of pve1 last seen on {place}: 100." in told
 
 

@@ -50,4 +50,4 @@ def test_report_names_a_regression_and_the_update_that_the_next_node_has_left(no
     told = {section.heading: [item.name for item in section.items] for section in report_of(nodes).summary}
     assert told["Needs attention"] == ["pve1"]
     assert told["Held back"] == ["tool 2"]
-    assert report_of(nodes).summary[1].items[0].status == "held on pve2"
+    assert report_of(nodes).summary[1].items[0].status == "skipped on pve2"

@@ -4,6 +4,7 @@ import pytest
 
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.protocol.patch_report import KERNEL_PINNED, Caution, Protection
+from nanny_ops.protocol.text import phrases
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.site import CHANGES, Nodes
@@ -34,7 +35,7 @@ def test_old_daemons_of_ceph_get_their_reboot(nodes: Nodes, is_installed: bool) 
     nodes.patch("pve1")
     assert nodes.after().outcome == "ok"
     assert nodes.changes() == CHANGES
-    assert "pve1: rebooted" in admin.mails()[-1]
+    assert "Restarted:  the system (reboot)" in admin.mails()[-1]
     assert is_up_to_date(nodes)
 
 
@@ -64,7 +65,7 @@ def test_an_update_that_does_not_run_is_named_until_it_does(nodes: Nodes, found:
     assert words in nodes.after().nodes[0].reason
     assert nodes.changes() == []
     assert not is_up_to_date(nodes)
-    assert words in admin.mails()[-1]
+    assert phrases.value(words) in admin.mails()[-1]
     assert words in admin.status()
 
     has_only(nodes, {})
