@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import local_times
 from nanny_ops.protocol.text.clock import parse_reported
 from nanny_ops.protocol.text.duration import in_words
@@ -12,6 +13,10 @@ from nanny_ops.protocol.text.duration import in_words
 UNTIMED = "changes made since the snapshot were discarded"
 #: A failed rollback may have ended before or after it restored the disks.
 UNCERTAIN = f"unknown: if the rollback restored the disks, {UNTIMED}"
+#: The words of the action for a guest on which nanny-ops saw incoming data.
+RECEIVED = "received data in the discarded period"
+#: The action for any other guest, since nanny-ops cannot see every kind of incoming data.
+_CHECK = "check whether the guest received data during that time, and enter that data again"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,6 +45,14 @@ def describe(known: Sequence[Period], rollbacks: int, seconds: int | None) -> li
     if (others := rollbacks - len(known)) > 0:
         values.append(_without_times(others, None if seconds is None else seconds - sum(one.seconds for one in known)))
     return values
+
+
+def with_action(record: ResultRecord) -> ResultRecord:
+    """Return a record whose first action is the one for its data loss, if it has any."""
+    if not record.values("data_loss"):
+        return record
+    actions = record.values("action")
+    return record.replacing(action=[next((one for one in actions if RECEIVED in one), _CHECK), *actions])
 
 
 def _without_times(rollbacks: int, seconds: int | None) -> str:

@@ -215,7 +215,7 @@ class Outcome(StrEnum):
     )
     DISK_FULL = (
         "disk_full",
-        "The target or the agent lacks free space or inodes, or a file system is read-only.",
+        "A file system or storage lacks free space or inodes, or is read-only.",
         "Free space on the affected file system or storage.",
     )
     AGENT_ERROR = (

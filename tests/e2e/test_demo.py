@@ -158,7 +158,7 @@ def assert_the_story(shown: str) -> None:
     assert not re.search(r"(?m)^(Get|Ign|Hit):|possibly in need|Traceback", shown), shown
     for told in ("SIMULATED", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
         assert told in words, shown
-    assert "2 guests rolled back, then updated; 3 more updated" in words, shown
+    assert "2 guests rolled back, then updated; 3 more guests updated" in words, shown
     assert "Held: demo-shop 2.0-1" in words, shown
     assert "demo-notes 1.1.0" in words, shown
     assert "/etc/demo-shop.conf: the setting legacy_cart has been removed (/var/log/demo-shop.log)" in words, shown

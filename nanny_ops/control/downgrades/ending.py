@@ -132,7 +132,7 @@ def _done(progress: Progress) -> str:
 
 
 def _verify(machine: Machine) -> str:
-    return f"run 'nanny-ops patch {machine.named} --dry-run' to verify the fix"
+    return downgrade_offer.verify_step(machine.named)
 
 
 def _if_in_vain(machine: Machine, progress: Progress) -> str:

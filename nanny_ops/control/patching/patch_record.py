@@ -8,12 +8,14 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import patch_story, pinned_fixes
+from nanny_ops.control.patching.failure import next_steps, patch_story, pinned_fixes
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.patch_scripts.distribution import script_for
+from nanny_ops.protocol import data_loss
 from nanny_ops.protocol.logic import patch_description
 from nanny_ops.protocol.logic.patch_description import Patch
+from nanny_ops.protocol.logic.patch_facts import Packages
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.result_record import ResultRecord
@@ -37,6 +39,9 @@ def of(tx: Tx, order: StoredOrder, verdict: TargetVerdict | None = None, *, is_s
         details = details.replacing(action=WRONG_GUESS)
     if _passed_after_rollback(patch.report, verdict):
         details = details.adding(status="the health check passed after the rollback")
+    if verdict.is_restored and patch.task == "update" and not next_steps.is_superseded(tx, order):
+        details = details.adding(pending=patch_story.undone_fixes(Packages.of(patch.changes).security))
+    details = data_loss.with_action(details)
     record = patch_description.record(patch, verdict, details.adding(note=patch_story.sequel(tx, order, verdict)))
     if pins := patch.report.pins:
         record = record.adding(note=pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), pins))

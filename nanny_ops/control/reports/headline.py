@@ -57,7 +57,7 @@ def _ends(entries: Sequence[Entry]) -> Iterator[str]:
     for end, phrase in _PHRASES.items():
         if group := groups.get(end):
             is_further = end == Result.PATCHED and "updated after rollback" in groups
-            number = f"{len(group):,} more" if is_further else _number(group)
+            number = _number(group).replace(" ", " more ", 1) if is_further else _number(group)
             yield phrase.format(number, need=noun_for(len(group), "needs", "need"))
 
 

@@ -42,6 +42,9 @@ HOLDS = "/console/holds"
 _SparedTargets = dict[tuple[Version, str, bool], dict[Place, str]]
 
 
+_ONLY_OURS = "nanny-ops skips the update, but apt upgrade or unattended-upgrades can still install it"
+
+
 @dataclass(frozen=True)
 class Spared:
     """A version that failed on one target, and the names of the other targets that do not get it."""
@@ -77,7 +80,7 @@ def _of_spared(group: Sequence[Spared]) -> ReportItem:
         f"{'held' if first.is_held else 'skipped'} on {join_names(first.names)}",
         cause=f"{'each of these updates' if group[1:] else 'this update'} {first.charge}",
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
-        note=unpinned and f"not pinned on {unpinned}, so a manual or automatic upgrade can still install the update",
+        note=unpinned and f"{_ONLY_OURS} on {unpinned}",
     )
     if first.is_held:
         record = record.adding(held=held_text.until(name for name, _ in versions))

@@ -42,7 +42,11 @@ def in_brief(group: Sequence[ReportTarget], *, with_packages: bool = True) -> Re
     if limit := _limit_of_monitoring(group):
         facts["unwatched"] = limit
     installed = packages(group) if with_packages else patch_facts.NO_PACKAGES
-    return patch_facts.as_record(facts, installed, rebooted=group[0].rebooted)
+    record = patch_facts.as_record(facts, installed, rebooted=group[0].rebooted)
+    if any(packages([item]).updates < installed.updates for item in group):
+        listed, *others = record.values("installed")
+        return record.replacing(installed=[f"{listed}; not all of these on every system", *others])
+    return record
 
 
 def groups(targets: Iterable[tuple[ReportTarget, str]]) -> Iterator[ReportItem]:

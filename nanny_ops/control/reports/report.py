@@ -194,7 +194,7 @@ def _gather(
         ],
         coverage=list(coverage.items(tx, subject, cautions, rows)),
         already_failed=coverage.already_failed(cautions),
-        outlook=list(_outlook(subject, _zone(tx, subject))),
+        outlook=list(_outlook(tx, subject, _zone(tx, subject))),
     )
 
 
@@ -436,7 +436,7 @@ def _finding(found: Sequence[Finding]) -> ReportItem:
     return ReportItem(name=name, tone="warn", lines=lines, advice=found[0].advice, path=path)
 
 
-def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
+def _outlook(tx: Tx, subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
     parent, schedule = subject.parent, subject.schedule
     if parent is not None and parent.status in OPEN and subject.state not in stops.STOPS:
         path = f"/console/{parent.kind}s/{parent.id}"
@@ -446,7 +446,8 @@ def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
         yield ReportItem(name="This was an update check; nothing was installed")
     if schedule is not None:
         at = schedule.next_at
-        name = f"Next run: {local_times.local(at, zone)}" if at else "No further run is planned"
+        only = ", but only if you resume or abort this run first" if stops.blocks_schedule(tx, subject) else ""
+        name = f"Next run: {local_times.local(at, zone)}{only}" if at else "No further run is planned"
         yield ReportItem(name=name, path=f"/console/schedules/{schedule.id}")
 
 

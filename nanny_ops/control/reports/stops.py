@@ -90,6 +90,14 @@ def items(tx: Tx, subject: Subject, *, is_explained: bool) -> Iterator[ReportIte
     yield from _losses_of_maintenance(nodes, path)
 
 
+def blocks_schedule(tx: Tx, subject: Subject) -> bool:
+    """Return whether the next run of the schedule waits until an admin resumes or aborts this one."""
+    parent, schedule = subject.parent, subject.schedule
+    return bool(
+        parent and schedule and subject.state in {"halted", "paused"} and not work.is_replaced(tx, schedule, parent)
+    )
+
+
 def _record(tx: Tx, subject: Subject, stop: Stop) -> ResultRecord:
     parent = subject.parent
     if subject.schedule and parent and work.is_replaced(tx, subject.schedule, parent):

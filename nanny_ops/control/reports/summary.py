@@ -35,13 +35,14 @@ def attention(entries: Sequence[Entry], halt: ReportItem | None) -> list[ReportI
     items = [own_item.brief(entry) for entry in troubled]
     if halt is not None and halt.record is not None:
         at = next(at for at, entry in enumerate(troubled) if entry.has_halted)
-        items[at] = items[at].with_record(_with_halt(result_record.merged(items[at].record), halt.record))
+        items[at] = items[at].with_record(_with_halt(items[at], halt.record))
     return _merged(list(zip(troubled, items, strict=True)))
 
 
-def _with_halt(own: ResultRecord, halt: ResultRecord) -> ResultRecord:
+def _with_halt(item: ReportItem, halt: ResultRecord) -> ResultRecord:
+    own = result_record.merged(item.record)
     if halt.values("status") and not own.values("failure"):  # Status will list the nodes of a maintenance
-        own = own.replacing(status=None, failure=own.values("status"))
+        own = own.replacing(status=None, failure=[f"{item.name}: {one}" for one in own.values("status")])
     own = own.adding(note="this failure halted the run")
     return result_record.merged(own, halt.only("status", "note", "planned", "action"))
 

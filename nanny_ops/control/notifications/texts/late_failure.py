@@ -24,7 +24,7 @@ WHAT_FAILS = {
     "service": "service {} is down",
     "job": "job {} fails",
     "process": "{} crashes",
-    "request": "requests {} fail",
+    "request": "{} fails",
     "error_line": "new errors in the log of {}",
     "check": "custom check {} fails",
     "probe": "probe {} fails",
@@ -40,8 +40,8 @@ def of_regression(stored: Mapping[str, Any], path: str) -> Text:
     packages = join_names(package.partition(" ")[0] for package in detail.packages)
     headline = "regression" if detail.level == "regression" else "possible regression"
     if detail.signal:
-        headline = f"{_what_fails(detail.signal, detail.subject)}; regression caused by the update of {packages}"
-    elif packages and (detail.level == "regression" or not others):  # earlier releases only inferred the cause
+        headline = f"{_what_fails(detail.signal, detail.subject)}; {headline}"
+    if packages and (detail.level == "regression" or not others):
         headline += f", likely caused by the update of {packages}"
     record = _with_data_note(_record(detail.story)).replacing(headline)
     if not others:

@@ -12,17 +12,15 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import held_versions, pinned_fixes
-from nanny_ops.control.patching.rollback import DONE, DOUBTFUL, RollbackSpec
+from nanny_ops.control.patching.rollback import DONE, DOUBTFUL, UNCHECKED, RollbackSpec
 from nanny_ops.protocol import data_loss, result_record
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
-from nanny_ops.protocol.text import local_times
+from nanny_ops.protocol.text import local_times, phrases
 from nanny_ops.protocol.text.plural import counted, with_rest
 
 _UNDONE_ELSEWHERE = "a rollback, a restore or a downgrade outside nanny-ops removed updates that a patch had installed"
 _UNKNOWN_LOSS = "unknown: a rollback or a restore discards all changes made since its snapshot or backup"
-
-_PINS = "unattended-upgrades skips a held version only if it is pinned; 'nanny-ops hold list' then shows \"apt too\""
 
 
 def of_task(tx: Tx, order: StoredOrder, general: ResultRecord) -> ResultRecord:
@@ -68,12 +66,13 @@ def _rolled_back(tx: Tx, order: StoredOrder) -> ResultRecord:
     start, end = row and (row.made_at or row.created_at), order.finished_at
     period = local_times.period(start, end) if start and end and start <= end else "since the snapshot"
     loss = f"changes made {period} were discarded"
-    return result_record.of(
+    record = result_record.of(
         f"rolled back{'' if order.parent_id else ' by hand'}; {loss}",
-        status=f"restored to the snapshot {snapshot}",
+        status=[f"restored to the snapshot {snapshot}", phrases.value(UNCHECKED)],
         data_loss=loss,
-        action="check whether the guest received data during that time, and enter that data again",
+        action=f"to look for failures, run 'nanny-ops investigate {status_update.guest_in_command(tx, order)}'",
     )
+    return data_loss.with_action(record)
 
 
 def _holds(record: Record, detail: Mapping[str, Any]) -> ResultRecord:
@@ -85,7 +84,6 @@ def _holds(record: Record, detail: Mapping[str, Any]) -> ResultRecord:
     return result_record.of(
         held=f"{with_rest(detail['packages'], detail['count'])}, until newer versions are available",
         pending=fixes and f"security updates among the held versions: {fixes}",
-        note=_PINS,
         planned="later patches skip the versions that were undone, and install all other updates",
         action=f"to allow a held version again, run for example: {command}"
         if detail["count"] > 1

@@ -82,6 +82,11 @@ def command(named: str, *words: str) -> str:
     return shlex.join(["nanny-ops", "patch", "downgrade", named, *words])
 
 
+def verify_step(named: str) -> str:
+    """Return the instruction that verifies a fix; ``named`` stands for the target in a command."""
+    return f"run 'nanny-ops patch {named} --dry-run', which checks for the failure again and installs nothing"
+
+
 def reinstall_command(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
     """Return the command that installs downgraded updates again; only with an image does it install others too."""
     packages = [one for update in updates for one in update.packages]

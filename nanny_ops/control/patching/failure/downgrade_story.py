@@ -34,7 +34,7 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
     is_checked = known.last_seen_at >= done[-1].at and not any(one.waits_for for one in done)
     if not (is_checked and downgrade_offer.has_failed_since(symptom, done[-1].at)):
         if symptom.signal not in COUNTED:
-            return Offer(status=_not_verified(done), actions=[_verify(named)])
+            return Offer(status=_not_verified(done), actions=[downgrade_offer.verify_step(named)])
         return Offer(
             status=f"{_not_verified(done)}, because the failed request or job was not repeated since",
             actions=[f"repeat the failed request or job once, and then run 'nanny-ops patch {named} --dry-run'"],
@@ -50,7 +50,7 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
     if services := downgrade_effect.waiting(status, done):
         return _not_in_effect(done, services, place, named)
     if any(one.waits_for for one in done):  # no check has followed the restart
-        return Offer(status=_not_verified(done), actions=[_verify(named)])
+        return Offer(status=_not_verified(done), actions=[downgrade_offer.verify_step(named)])
     state = f"no health check passed since the downgrade of {_sources(done)}"
     found = _in_vain(tx, status, state, done, named, further)
     # With no downgrade left to try, the repair and the rollback must stay in sight.
@@ -83,15 +83,14 @@ def _not_in_effect(done: Sequence[Downgraded], services: Sequence[StaleService],
 
 
 def _restart_and_check(services: Sequence[StaleService], place: Place, named: str) -> list[str]:
-    return [downgrade_effect.restart_step(services, place[1], named), f"after the restart, {_verify(named)}"]
+    return [
+        downgrade_effect.restart_step(services, place[1], named),
+        f"after the restart, {downgrade_offer.verify_step(named)}",
+    ]
 
 
 def _not_verified(done: Sequence[Downgraded]) -> str:
     return f"the downgrade of {_sources(done)} is not verified as a fix yet"
-
-
-def _verify(named: str) -> str:
-    return f"run 'nanny-ops patch {named} --dry-run' to verify the fix"
 
 
 def _since(status: Upkeep | None, since: datetime) -> list[Downgraded]:

@@ -109,6 +109,8 @@ def _outlook(tx: Tx, patch: StoredOrder) -> ResultRecord:
     found = result_record.of(held=held_versions.held(own, own.search.held))
     if _has_only_stopped(patch, own):
         return result_record.merged(found, _after_stop(own, in_command(tx, patch), is_scheduled=goes_on(tx, patch)))
+    if own.damage and own.search.held:
+        found = found.adding(note="a hold only prevents new installations, and does not remove an installed version")
     if own.search.clones and own.search.clones.ended:
         found = found.adding(note=f"the search on clones ended early: {phrases.value(own.search.clones.ended)}")
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))

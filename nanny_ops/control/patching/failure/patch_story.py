@@ -1,5 +1,6 @@
 """The story of one patch, for its mail, its item in a report and its page. Its next step is that of today."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
@@ -27,7 +28,8 @@ from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.result_record import ResultRecord
-from nanny_ops.protocol.verdict import DOWN, TargetVerdict
+from nanny_ops.protocol.text.plural import first_of
+from nanny_ops.protocol.verdict import DOWN, NAMED, TargetVerdict
 
 #: The reasons whose remedy is to hold the suspect back, and to order again.
 _SURVIVED = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
@@ -88,6 +90,11 @@ def downgrade_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[s
     if not (today.story and today.story.order_id == patch.id and today.condition.may_be_broken):
         return []
     return record_text.labelled(today.offer.record())
+
+
+def undone_fixes(security: Sequence[str]) -> str:
+    """Return the Pending value for the security updates of a patch that was rolled back."""
+    return f"security updates undone by the rollback: {first_of(security, NAMED)}" if security else ""
 
 
 def after_rollback(tx: Tx, patch: StoredOrder) -> str:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from nanny_ops.control.patching.failure import downgrade_offer
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
 from nanny_ops.diagnosis import failure_cause, foreign_words
@@ -27,7 +28,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     further = [one for one in own.regressions if one is not first and one.is_current and one.is_covered_by(first)]
     patched = f"; last patched at {moment(first.patched_at)}" if first.patched_at else ""
     by_hand = [
-        f"repair the failure by hand, and then run 'nanny-ops patch {named} --dry-run' to verify the fix",
+        f"repair the failure by hand, and then {downgrade_offer.verify_step(named)}",
         f"to accept the failure instead and patch now, run 'nanny-ops patch {named} --accept-loss'",
     ]
     story = Story(
@@ -123,6 +124,7 @@ def _planned(known: KnownRegression) -> Iterator[str]:
     if lasting := [version for version in known.held if version not in known.held_once]:
         yield f"other guests and hosts skip {held_text.describe(lasting)}"
     if known.held_once:
-        yield f"other guests and hosts skip {held_text.describe(known.held_once)} for one run only"
+        then = "and then install the update unless it is confirmed as faulty"
+        yield f"other guests and hosts skip {held_text.describe(known.held_once)} for one run only, {then}"
     if known.is_regression:
         yield "nothing is downgraded automatically"

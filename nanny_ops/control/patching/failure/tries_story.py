@@ -9,7 +9,7 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import condition, held_versions, next_steps, pinning, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.protocol import held_text, result_record, search_result
+from nanny_ops.protocol import data_loss, held_text, result_record, search_result
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import PatchReport
@@ -19,7 +19,6 @@ from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.verdict import CODES
 
 _LOSS_ENDED = "a health check passed since, or the failure was accepted; the cause is unknown, so the failure may recur"
-_RECEIVED = "received data in the discarded period"
 _INTAKE = {"database": "writes to a database", "web": "web requests that write"}
 
 
@@ -86,12 +85,7 @@ def intake_advice(named: str, reports: Iterable[PatchReport]) -> str:
     """Return the action after a rollback of a guest that receives data from outside; empty for any other guest."""
     kinds = dict.fromkeys(_INTAKE.get(one.kind, one.kind) for report in reports for one in report.intake or ())
     guest = f"guest {named}" if named.isdigit() else named
-    return f"check whether {guest} {_RECEIVED} ({', '.join(kinds)})" if kinds else ""
-
-
-def is_intake_advice(action: str) -> bool:
-    """Return whether an action is that of :func:`intake_advice`."""
-    return _RECEIVED in action
+    return f"check whether {guest} {data_loss.RECEIVED} ({', '.join(kinds)})" if kinds else ""
 
 
 def _status(tries: Tries) -> str:

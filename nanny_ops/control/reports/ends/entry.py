@@ -319,8 +319,8 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
         is_outdated = next_steps.is_superseded(tx, patch)
         if not (is_outdated or left_broken.condition_of(tx, patch).may_be_broken):
             record = record.replacing(status=patch_story.after_rollback(tx, patch))
-    if item.result == Result.ROLLED_BACK and item.security and not is_outdated:
-        record = record.adding(pending=f"security updates undone by the rollback: {first_of(item.security, NAMED)}")
+    if item.result == Result.ROLLED_BACK and not is_outdated:
+        record = record.adding(pending=patch_story.undone_fixes(item.security))
     if item.order_id in proposed:
         record = record.adding(action="to hold the suspected update, see 'nanny-ops hold proposals'")
     return item_of(item, record.adding(note=explanation.lines(tx, item.order_id)))

@@ -2,18 +2,15 @@
 
 from dataclasses import replace
 
-from nanny_ops.control.patching.failure import tries_story
 from nanny_ops.control.reports import arrears, patched
 from nanny_ops.control.reports.ends.entry import FIXES_LEFT, Entry
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import item_of, place_of, result_words, verdict_of
-from nanny_ops.protocol import result_record
+from nanny_ops.protocol import data_loss, result_record
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.result_record import ResultRecord
 
-#: For a guest on which nanny-ops saw no incoming data, since it cannot see every kind.
-CHECK_LOST_DATA = "check whether the guest received data during that time, and enter that data again"
 INSTALL_FIXES = "run 'nanny-ops updates' to see why security updates are pending, then install them"
 
 
@@ -40,8 +37,8 @@ def _item(entry: Entry, *further: ResultRecord | None) -> ReportItem:
     parts = _parts(entry)
     headline = ", ".join(dict.fromkeys(part.status for part in parts if part.status))
     record = result_record.merged(*(part.record for part in parts), *further).replacing(headline)
-    if entry.was_rolled_back and not any(map(tries_story.is_intake_advice, record.values("action"))):
-        record = record.adding(action=CHECK_LOST_DATA)
+    if entry.was_rolled_back:
+        record = data_loss.with_action(record)
     tones = [part.tone for part in parts]
     tone = "bad" if "bad" in tones else "warn" if entry.needs_attention or entry.was_rolled_back else tones[0]
     return replace(parts[0], place=place_of(entry.target), tone=tone).with_record(record)

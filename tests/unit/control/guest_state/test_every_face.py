@@ -187,7 +187,7 @@ STORIES: dict[str, Callable[[Site], str]] = {
     "report": next_report,
 }
 #: A mail reports an event, so it has its own words for two conditions.
-IN_MAIL = {"given_up": "scheduled runs skip this guest", "regressed": "regression caused by"}
+IN_MAIL = {"given_up": "scheduled runs skip this guest", "regressed": "regression, likely caused by"}
 
 
 @pytest.mark.parametrize("state", WORDS)

@@ -72,7 +72,7 @@ def test_run_with_rollbacks_states_them_in_the_subject_and_lists_the_data_loss_f
     (report,) = night(site, fleet)
     golden_message.compare_mail("run-rollback", report)
     golden_message.compare_short("run-rollback-short", report)
-    assert report["title"] == 'Patch run "weekly": 2 guests rolled back, then updated; 3 more updated'
+    assert report["title"] == 'Patch run "weekly": 2 guests rolled back, then updated; 3 more guests updated'
     assert "Nothing needs attention" not in report["body"]
     assert report["body"].index("Data loss:") < report["body"].index("PATCHED")
     assert (report["severity"], "NEEDS ATTENTION" in report["body"]) == ("warning", False)

@@ -147,7 +147,7 @@ def test_a_broken_guest_comes_first_with_its_whole_way_back_also_a_week_later(si
 def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -> None:
     fleet = make(site, scapegoat="libssl")
     sent = night(site, fleet)
-    assert sent[-1]["title"] == 'Patch run "web": 1 guest rolled back, then updated; 1 more updated'
+    assert sent[-1]["title"] == 'Patch run "web": 1 guest rolled back, then updated; 1 more guest updated'
     assert status(fleet) == []
     tries = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries
 

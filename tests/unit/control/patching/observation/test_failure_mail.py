@@ -78,7 +78,7 @@ def test_a_failure_with_a_cause_is_mailed_as_a_regression(sim: ObservedFleet) ->
     (mail,) = sim.mails()
     detail = mail["data"]["detail"]
     assert (mail["type"], detail["level"], detail["packages"]) == ("regression.found", "regression", ["tool 2"])
-    assert mail["title"] == "shop: job export fails; regression caused by the update of tool"
+    assert mail["title"] == "shop: job export fails; regression, likely caused by the update of tool"
 
 
 def test_later_failures_share_the_mail_of_the_next_day(fleet: ObservedFleet) -> None:
@@ -119,7 +119,7 @@ def test_a_failure_that_ends_before_its_mail_is_due_is_dropped(fleet: ObservedFl
     ("signal", "fields", "what"),
     [
         ("service", {}, "service web is down"),
-        ("request", {"subject": "GET /", "count_since": Tally(bad=9)}, "requests GET / fail"),
+        ("request", {"subject": "GET /", "count_since": Tally(bad=9)}, "GET / fails"),
         ("check", {}, "custom check web fails"),
         ("probe", {}, "probe web fails"),
     ],
@@ -246,7 +246,7 @@ def test_the_mail_on_a_search_without_a_record_has_its_result_in_the_subject(
 def test_an_outage_is_mailed_although_a_job_with_the_same_cause_was_mailed_before(sim: ObservedFleet) -> None:
     sim.sees("shop", crash(sim, "shop"))
     sim.sees("shop", crash(sim, "shop"), crash(sim, "shop", "web", "service"))
-    assert titles(sim)[1:] == ["shop: service web is down; regression caused by the update of tool"]
+    assert titles(sim)[1:] == ["shop: service web is down; regression, likely caused by the update of tool"]
 
 
 def test_new_failures_are_not_combined_with_other_queued_mails(fleet: ObservedFleet) -> None:

@@ -82,7 +82,7 @@ def test_a_guest_that_needs_repair_is_watched_and_only_another_fault_is_mailed(s
     sim.leave("blog", "needs_repair")
     sim.sees("blog", sim.symptom("blog", "blog-app"), sim.symptom("blog", "tool", key="another"))
     (mail,) = [mail for mail in sim.mails() if mail["type"] == "regression.found"]
-    assert mail["title"] == "blog: job export.service fails; regression caused by the update of tool"
+    assert mail["title"] == "blog: job export.service fails; regression, likely caused by the update of tool"
     assert "nothing is downgraded automatically" in mail["body"]
     assert "still gets its patches" not in mail["body"]
 
