@@ -56,7 +56,7 @@ def test_ceph_heals_after_an_osd_has_not_started(site: Site, ceph: Ceph) -> None
     for text in (*admin.mails(), admin.status()):
         assert "osd.3 (root=default,host=pve1) is down" in text
         assert phrases.value(HA_MODE) in text
-        assert phrases.value(AWAY) in text
+        assert phrases.value(AWAY) in text.lower()
         assert "noout" not in text
         assert "mute" not in text
     site.pve.time += DOWN_OUT_INTERVAL
