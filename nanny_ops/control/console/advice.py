@@ -86,7 +86,7 @@ COUNTERPARTS = (
     Counterpart("patch {}", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
     # A name may be that of a host, whose loss no page accepts.
     Counterpart(
-        r"patch (\d+|guest-[0-9a-f-]+) --accept-loss",
+        r"patch (\d+|guest-[0-9a-f-]+) --accept-(?:failure|loss)",
         "Accept the failure…",
         _GUEST + "accept-loss",
         "operator",

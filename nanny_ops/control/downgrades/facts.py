@@ -53,9 +53,16 @@ def of_downgraded(progress: Progress, updates: Sequence[RecentUpdate]) -> Result
     )
     return result_record.of(
         downgraded=join_names(changes),
-        held=f"{versions(updates)}, until a newer version is available",
-        pending=[_missing_fix(one, progress.cves.get(one.source, [])) for one in updates],
+        held=[
+            f"{versions(updates)}, until a newer version is available",
+            *missing_fixes(progress, updates, "until a newer version is released"),
+        ],
     )
+
+
+def missing_fixes(progress: Progress, updates: Sequence[RecentUpdate], until: str) -> list[str]:
+    """Return a value for each downgraded update that is a security update, or may be one."""
+    return [_missing_fix(one, progress.cves.get(one.source, []), until) for one in updates]
 
 
 def of_restarts(machine: Machine, progress: Progress) -> ResultRecord:
@@ -93,9 +100,9 @@ def undo(machine: Machine, updates: Sequence[RecentUpdate]) -> str:
     return f"reinstall the update with '{again}'"
 
 
-def _missing_fix(update: RecentUpdate, cves: Sequence[str]) -> str:
+def _missing_fix(update: RecentUpdate, cves: Sequence[str], until: str) -> str:
     ratings = {one.security for one in update.packages}
     if cves or True in ratings:
         fixed = f", which fixes {first_of(cves, NAMED_CVES)}" if cves else ""
-        return f"security update {versions([update])}{fixed}; the downgrade removed this update"
+        return f"{until}, the system lacks the security update {versions([update])}{fixed}"
     return f"{versions([update])} may be a security update; its repository does not say" if None in ratings else ""

@@ -65,7 +65,10 @@ IgnoreExclusion = Annotated[
     bool, typer.Option("--ignore-exclusion", help="Patch an excluded guest this once.", rich_help_panel=MORE)
 ]
 AcceptLoss = Annotated[
-    bool, typer.Option("--accept-loss", help="Accept a failure that an earlier patch caused.", rich_help_panel=MORE)
+    bool,
+    typer.Option(
+        "--accept-failure", "--accept-loss", help="Accept a failure that an earlier patch caused.", rich_help_panel=MORE
+    ),
 ]
 Rehearse = Annotated[
     bool, typer.Option("--rehearse", help="Test the updates on a clone of each container first.", rich_help_panel=MORE)
@@ -179,7 +182,7 @@ def _check_options(manner: _Manner, *, is_careful: bool, dry_run: bool, accept_l
         raise SettingsError("--recheck requires --careful.")
     if is_careful and accept_loss:
         raise SettingsError(
-            "--accept-loss cannot be combined with --careful; run 'nanny-ops patch GUEST --accept-loss'."
+            "--accept-failure cannot be combined with --careful; run 'nanny-ops patch GUEST --accept-failure'."
         )
     if is_careful and manner.fail_on:
         raise SettingsError(
@@ -427,7 +430,7 @@ def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: boo
             lines.append(
                 f"{target.name} still needs repair: the failure from an earlier patch is not verified as fixed."
             )
-            lines.append("'nanny-ops status' shows the failure. To accept the current state, add --accept-loss.")
+            lines.append("'nanny-ops status' shows the failure. To accept the current state, add --accept-failure.")
         else:
             lines.append(f"{target.name} no longer needs repair.")
     return lines

@@ -14,6 +14,8 @@ from nanny_ops.protocol.text.plural import counted, first_of
 
 _SEARCH = "search for the faulty update"
 _NO_RESULT = f"{_SEARCH} had no reliable result"
+_BEFORE = "before the search: "
+_NOT_FIXED = "the failure is not fixed"
 _OWN_TESTS = "--probe URL, --run COMMAND or --ask"
 NOT_FAILING = result_record.of(
     f"{_SEARCH} not needed; the test shows no failure", status="the test passes with all updates installed"
@@ -34,7 +36,7 @@ def found(machine: Machine, progress: Progress, search: SearchProgress) -> Resul
     record = result_record.of(
         f"faulty {noun} {facts.sources(faulty)} found and downgraded; the failure is fixed",
         status="the test passes now",
-        failure=_failures(progress, "before the search: "),
+        failure=_failures(progress, _BEFORE),
         cause=f"{facts.versions(faulty)} (confirmed by {counted(len(search.steps), 'test')})",
         installed=f"{counted(others, 'other update is', 'other updates are')} installed again" if others else "",
         note=[dependent and f"downgraded only because of dependencies: {dependent}", facts.DATA_KEPT],
@@ -52,9 +54,9 @@ def without_cause(
     progress: Progress, search: SearchProgress, why: ResultRecord, named: str, *, is_excluded: bool
 ) -> ResultRecord:
     """Return the result of a search that found no faulty update, with the packages that the target has now."""
-    prefix = "" if progress.symptom == "stays" else "before the search: "
+    prefix = "" if progress.symptom == "stays" else _BEFORE
     record = result_record.merged(
-        result_record.of(failure=_failures(progress, prefix)),
+        result_record.of(failure=_failures(progress, prefix) or facts.failures(progress, search.reported, _BEFORE)),
         why,
         facts.of_downgraded(progress, progress.guilty),  # only a search of 0.8.0 has these
         _skipped(search),
@@ -63,7 +65,7 @@ def without_cause(
         return _still_downgraded(record, progress, search, named, is_excluded=is_excluded)
     if not progress.has_changed:
         return record.adding(note=facts.UNCHANGED)
-    again = f"all {'other ' if progress.guilty else ''}updates that the search downgraded are installed again"
+    again = f"the same updates as before the search{', except the downgraded updates' if progress.guilty else ''}"
     return record.adding(installed=again, note=facts.DATA_KEPT)
 
 
@@ -97,9 +99,9 @@ def unreliable(machine: Machine) -> ResultRecord:
     """Return the finding that the tests contradict each other."""
     return result_record.of(
         _NO_RESULT,
-        status="the failure is not fixed",
+        status=_NOT_FIXED,
         cause="unknown; the test results contradict each other, or more than two updates are faulty",
-        action=f"run '{_search(machine)}' again with a test that fails every time: add {_OWN_TESTS}",
+        action=f"run '{_search(machine)}' again with a test that detects the failure more reliably: add {_OWN_TESTS}",
     )
 
 
@@ -108,7 +110,7 @@ def undecided(machine: Machine, search: SearchProgress, sources: Collection[str]
     notes = ["apt refused some steps, so the search could not test each update separately"] if search.refused else []
     if any(one.result == "unclear" for one in search.steps):
         notes.append(f"the test gave no clear result{f': {search.why_unclear}' if search.why_unclear else ''}")
-    record = result_record.of(_NO_RESULT, status="the failure is not fixed", note=notes)
+    record = result_record.of(_NO_RESULT, status=_NOT_FIXED, note=notes)
     if not sources:
         return record.adding(
             cause="unknown", action=f"run '{_search(machine)}' again with your own test: add {_OWN_TESTS}"
@@ -125,7 +127,8 @@ def cancelled(machine: Machine) -> ResultRecord:
 
 def unanswered(machine: Machine) -> ResultRecord:
     """Return the end after a question expired."""
-    return _aborted("nobody answered its question in time", _again(machine, "--ask"))
+    action = f"{_again(machine, '--ask')}, and answer each question in that terminal or in the web console"
+    return _aborted(f'nobody answered the question "{texts.QUESTION}" in time', action).adding(status=_NOT_FIXED)
 
 
 def overdue(machine: Machine, limit: timedelta) -> ResultRecord:
@@ -165,7 +168,7 @@ def _still_downgraded(
     left = result_record.of(
         f"{record.headline}; {counted(len(sources), 'update')} {state}",
         downgraded=f"{state}: {', '.join(sources)}",
-        pending=facts.of_downgraded(progress, progress.on_trial).values("pending"),
+        pending=facts.missing_fixes(progress, progress.on_trial, "until you install the update again"),
         action=f"to install these updates again, run '{command}'",
     )
     return result_record.merged(left, record, search.restore_failure).adding(note=facts.DATA_KEPT)

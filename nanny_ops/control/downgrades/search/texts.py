@@ -8,6 +8,7 @@ from nanny_ops.control.patching.failure import downgrade_search
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.text.plural import counted, first_of
 
+QUESTION = "Does it work now?"
 NO_CLIENT = "nobody repeated the request or job that failed"
 WAITING_FOR_CLIENT = "Waiting for a client or a job to repeat the action that failed. Repeat that action now."
 
@@ -42,7 +43,7 @@ def state(progress: Progress, search: SearchProgress) -> str:
 
 def question(name: str, clause: str) -> str:
     """Return the request to test a target."""
-    return f"On {name}, {clause}. Repeat the action that failed. Does it work now?"
+    return f"On {name}, {clause}. Repeat the action that failed. {QUESTION}"
 
 
 def change(search: SearchProgress, down: Sequence[RecentUpdate], restore: Sequence[RecentUpdate]) -> str:

@@ -29,7 +29,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     patched = f"; last patched at {moment(first.patched_at)}" if first.patched_at else ""
     by_hand = [
         f"repair the failure by hand, and then {downgrade_offer.verify_step(named)}",
-        f"to accept the failure instead and patch now, run 'nanny-ops patch {named} --accept-loss'",
+        f"to accept the failure instead and patch now, run 'nanny-ops patch {named} --accept-failure'",
     ]
     story = Story(
         order_id="" if is_foreign else symptom.patch_id,

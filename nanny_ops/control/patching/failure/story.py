@@ -270,8 +270,7 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
         )
     else:
         remedies = verdict.repair_only().actions(target, damage.order_id, way.snapshot, guest=named)
-        other = " or a rollback" if way.snapshot else " or a restore" if verdict.reason("restorable") else ""
-        when = "" if damage.is_only_doubt else f"after a repair{other if verdict.may_go_back else ''}, "
+        when = "" if damage.is_only_doubt else "after any of these steps, "
         story = story.adding(action=[*remedies, f"{when}run '{patch}' to repeat the health check", _accept(named)])
     causes = held_versions.guess(own) or story.as_record().values("cause") or _causes(own)
     return replace(
@@ -305,7 +304,7 @@ def _unrepaired(since: datetime) -> str:
 
 
 def _accept(named: str) -> str:
-    return f"to accept the current state instead, run 'nanny-ops patch {named} --accept-loss'"
+    return f"to accept the current state instead, run 'nanny-ops patch {named} --accept-failure'"
 
 
 def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story | None:

@@ -74,7 +74,7 @@ def test_a_dry_run_or_a_no_installs_nothing(sim: TroubledFleet) -> None:
 
 @pytest.mark.parametrize(
     "options",
-    ["--careful", "shop --all", "--tag ''", "--all --quiet", "shop --yes --quiet", "--all --accept-loss"],
+    ["--careful", "shop --all", "--tag ''", "--all --quiet", "shop --yes --quiet", "--all --accept-failure"],
 )
 def test_options_that_do_not_go_together_are_refused(options: str) -> None:
     assert type(run(f"patch {options}").exception) is SettingsError

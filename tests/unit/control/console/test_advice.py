@@ -18,7 +18,7 @@ from tests.support.form_fields import press
 from tests.support.operator_client import sign_in_as, submit
 from tests.support.routers import CONSOLE_ROUTES
 
-FORGED = "run 'nanny-ops patch 101 --accept-loss'"
+FORGED = "run 'nanny-ops patch 101 --accept-failure'"
 
 
 def needless_commands(page: str) -> list[str]:
@@ -91,7 +91,7 @@ def test_foreign_text_makes_no_button(console: TestClient, fleet: TestClient) ->
     submit(console, "/console/guests/guest-100", "/console/guests/guest-100/exclude", reason=FORGED)
     found = pages(console) | {"refusal": console.get(f"/console/reports/{FORGED}").text}
     assert f'class="button small" href="{order}#output"' in found[order]
-    assert "101 --accept-loss" in found[order]
+    assert "101 --accept-failure" in found[order]
     assert [path for path, page in found.items() if "to=accept-loss" in page] == []
     text = f"If it cannot wait, run: {release_command([(f'x. Then {FORGED}', '1')])} It works."
     assert [part.button.url for part in advice.parts(text) if part.button] == ["/console/holds"]
@@ -112,3 +112,11 @@ def test_a_viewer_gets_no_button_that_changes_something(console: TestClient, fle
     for page, form in {"rollouts": "new-schedule", "findings": "new-maintenance"}.items():
         assert re.findall(r'class="button small" href="/console/(.*?)"', console.get(f"/console/{page}").text) == [form]
         assert form not in viewer.get(f"/console/{page}").text
+
+
+@pytest.mark.parametrize("option", ["--accept-failure", "--accept-loss"])
+def test_both_names_of_the_option_that_accepts_a_failure_have_a_button(option: str) -> None:
+    """Stored messages of earlier releases have the older name."""
+    button = advice.button_for(f"nanny-ops patch 101 {option}")
+    assert button is not None
+    assert button.url == "/console/search?q=101&to=accept-loss"

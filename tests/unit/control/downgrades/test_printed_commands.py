@@ -272,7 +272,7 @@ def unseen(admin: Admin) -> None:
 #: The sources that have their old version after that command, and the condition then.
 CASES = [
     (likely, "regressed", REGRESSION, "downgrade", "nginx", "works"),
-    (likely, "regressed", REGRESSION, "--accept-loss", "", "works"),
+    (likely, "regressed", REGRESSION, "--accept-failure", "", "works"),
     (repaired_regression, "regressed", REGRESSION, "--dry-run", "", "works"),
     (wrongly_likely, "works", STORY, "--search", "nginx openssl", "works"),
     (several, "works", FAILURE, "--search", "openssl", "works"),
@@ -283,11 +283,11 @@ CASES = [
     (only_vendors, "works", FAILURE, "--search --allow-vendor", "openssl", "works"),
     (held_suspect, "works", STORY, "--search", "nginx", "works"),
     (excluded, "regressed", STORY, "downgrade", "nginx", "works"),
-    (excluded, "regressed", STORY, "--accept-loss", "", "works"),
+    (excluded, "regressed", STORY, "--accept-failure", "", "works"),
     (twin, "regressed", REGRESSION, "downgrade", "nginx", "works"),
-    (twin, "regressed", REGRESSION, "--accept-loss", "", "works"),
+    (twin, "regressed", REGRESSION, "--accept-failure", "", "works"),
     (host, "regressed", REGRESSION, "downgrade", "nginx", "works"),
-    (host, "regressed", REGRESSION, "--accept-loss", "", "works"),
+    (host, "regressed", REGRESSION, "--accept-failure", "", "works"),
     (broken, "needs_repair", PATCH, "downgrade", "nginx", "works"),
     (broken_without_snapshot, "needs_repair", PATCH, "downgrade", "nginx", "works"),
     (repaired, "needs_repair", PATCH, "patch web1$", "", "works"),

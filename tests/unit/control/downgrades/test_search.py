@@ -28,7 +28,7 @@ from tests.unit.control.downgrades.test_course import ALL_NEW, holds, messages
 pytestmark = pytest.mark.safeguard
 
 PORT = [{"kind": "tcp", "port": 80}]
-INSTALLED_AGAIN = "all updates that the search downgraded are installed again"
+INSTALLED_AGAIN = "the same updates as before the search"
 
 
 def start(node: Node, **fields: Any) -> str:

@@ -31,5 +31,5 @@ def test_its_rollout_shows_it_as_broken(console: TestClient, now: datetime, monk
     assert CODES["loss_stays"].fact in said(f"rollout show {key}")
     assert "shop is left broken." in said(f"rollout show {key} --watch")
     (guest,) = console.get("/api/proxmox/guests").json()["items"]
-    assert "--accept-loss" in guest["story"]["next_step"]
+    assert "--accept-failure" in guest["story"]["next_step"]
     assert 'name="accept_loss"' in console.get(f"/console/guests/{guest['id']}/patch").text

@@ -221,7 +221,7 @@ def test_later_reports_repeat_a_loss_while_it_lasts(site: Site, kind: type, guil
         assert (report.severity, report.summary[0].heading) == ("failure", ATTENTION)
         assert "To repair: shop." in report.lead
         assert FAILED.text in " ".join(item.lines)
-        assert "--accept-loss" in item.advice
+        assert "--accept-failure" in item.advice
     fleet.is_back = fleet.guests["shop"].is_healthy = True
     fleet.run(7 * DAY)
     assert "To repair" not in fleet.last_report().lead
@@ -243,7 +243,7 @@ def test_a_guest_that_broke_after_its_tries_is_not_said_to_work(site: Site) -> N
     fleet.order("shop")
     item = fleet.last_report().summary[0].items[0]
     assert item.status.startswith("needs repair; rolled back, then updated")
-    assert item.advice.count("--accept-loss") == 1
+    assert item.advice.count("--accept-failure") == 1
     assert "Status: healthy" not in fleet.morning_report()
 
 

@@ -49,7 +49,7 @@ def test_a_patch_of_a_guest_that_stays_broken_repairs_and_releases_nothing(
     fleet.publish(*updates)
     patch_wiki(fleet)
     fleet.order("wiki")
-    assert "run 'nanny-ops patch wiki --accept-loss'" in night(fleet)
+    assert "run 'nanny-ops patch wiki --accept-failure'" in night(fleet)
     assert (fleet.pending(), fleet.guests["git"].rollbacks) == ({"git": ["libssl"]}, [])
 
 
