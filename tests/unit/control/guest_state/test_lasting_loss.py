@@ -29,7 +29,7 @@ def test_its_rollout_shows_it_as_broken(console: TestClient, now: datetime, monk
     page = console.get(f"/console/rollouts/{key}").text
     assert (">left broken<" in page, ">succeeded<" in page) == (True, False)
     assert CODES["loss_stays"].fact in said(f"rollout show {key}")
-    assert "shop is left broken." in said(f"rollout show {key} --watch")
+    assert "shop is still broken." in said(f"rollout show {key} --watch")
     (guest,) = console.get("/api/proxmox/guests").json()["items"]
     assert "--accept-failure" in guest["story"]["next_step"]
     assert 'name="accept_loss"' in console.get(f"/console/guests/{guest['id']}/patch").text
