@@ -15,6 +15,7 @@ _LATER_DATA = "/var/lib/sample/written-after-the-patch"
 def with_search(guest: Guest, trial: Trial) -> Result:
     """Install all updates, and search with the scenario's own test. Raises NotPlayedError."""
     _break_by_patch(guest)
+    day.use(guest, 2)  # a scenario's has_data expects the data of two days
     guest.must(f"touch {_LATER_DATA}")
     words = ("patch", "downgrade", str(guest.vmid), "--search", "--allow-vendor", "--run", _test_command(guest))
     began = time.monotonic()
