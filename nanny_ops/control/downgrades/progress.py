@@ -59,6 +59,8 @@ class SearchProgress:
     ended: list[str] = field(default_factory=list)
     #: The damage of a failed patch. A passed test closes it, so the search opens it again with each change.
     patch_damage: Damage | None = None
+    #: The services that failed in that patch, and that the last step did not try to start, such as protected services.
+    not_started: list[str] = field(default_factory=list)
     #: The finished tests, and the sets of downgraded sources that apt refused.
     steps: list[SearchStep] = field(default_factory=list)
     refused: list[list[str]] = field(default_factory=list)

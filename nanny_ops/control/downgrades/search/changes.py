@@ -13,7 +13,7 @@ from nanny_ops.control.patching.failure import downgrade_effect, recent_updates,
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.patch_report import PatchReport, restored
 
 #: The outcomes of a step that ran to its end. The failure under test may keep a service from restarting, and it fails
 #: the health check of an older agent; neither is a test result.
@@ -67,6 +67,7 @@ class Changes:
             progress.has_changed, progress.needs_reboot = True, bool(report.reboot_required)
             progress.restarted = list(dict.fromkeys([*progress.restarted, *report.restarted]))
             progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
+            search.not_started = self._not_started(report)
             progress.changed_at, search.is_checked = patch_downgrade.ended_at(patch, self._run.now), False
             self._reopen_damage()
         return is_finished and self.downgraded == set(search.expected)
@@ -77,6 +78,11 @@ class Changes:
             return False
         self._set_downgraded(recorded & self.downgraded)
         return True
+
+    def _not_started(self, report: PatchReport) -> list[str]:
+        lost = self._search.patch_damage.lost if self._search.patch_damage else ()
+        tried = {*report.restarted, *(one.name for one in report.stale if one.why == "failed")}
+        return [name for name in lost if name.endswith(".service") and name not in tried]
 
     def _installed(self, source: str) -> list[RecentUpdate]:
         """Return the update of a source as the node lists it now; an older agent records a reinstallation anew."""

@@ -162,6 +162,8 @@ class _Driver:
     def _not_fixed(self) -> Ending:
         """Clear the candidates, except those whose newer version was still running during the test."""
         machine, present = self._machine, self._changes.downgraded
+        if self._search.not_started:  # a service that stays down fails the test with any versions
+            return Ending(Outcome.UNKNOWN, results.not_started(machine, self._search.not_started))
         done = [one for one in recent_updates.record_of(machine.status).downgraded if one.update.source in present]
         running = {one.update.source: downgrade_effect.waiting(machine.status, [one]) for one in done}
         untested = [source for source, services in running.items() if services]

@@ -95,6 +95,17 @@ def not_in_effect(machine: Machine, sources: Sequence[str], services: Sequence[s
     )
 
 
+def not_started(machine: Machine, services: Sequence[str]) -> ResultRecord:
+    """Return the finding of a test for which a failed service was not started."""
+    names = first_of(services, downgrade_effect.NAMED)
+    return result_record.of(
+        _NO_RESULT,
+        status=_NOT_FIXED,
+        cause=f"unknown; the search did not restart {names}, so the test could not show the effect of the downgrade",
+        action=f"run '{_search(machine, '--ask')}', and restart each failed service yourself before each answer",
+    )
+
+
 def unreliable(machine: Machine) -> ResultRecord:
     """Return the finding that the tests contradict each other."""
     return result_record.of(

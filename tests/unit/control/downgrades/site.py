@@ -36,6 +36,8 @@ class Node:
     has_clients: bool = True
     #: Whether the health check of the patch sees the symptom, and cannot roll back.
     breaks_at_night: bool = False
+    #: Whether a patch may restart the service that has failed; a protected service is never restarted.
+    starts_failed: bool = True
     #: The source whose downgrade stops nginx, and the one that the node refuses.
     needed: str = ""
     declined: str = ""
@@ -110,6 +112,8 @@ class Node:
             outcome, changes, report = self._step(record["downgrade"]["packages"], record["downgrade"]["restore"])
         else:
             outcome, changes, report = self._take_back(record) if record["downgrade"] else self._install(record)
+        if self.starts_failed and record["restart_also"]:
+            report["restarted"] = record["restart_also"]
         if record["protect"] != "none":
             report["protection"] = {"kind": "snapshot", "name": f"nanny-{self.now:%M%S}", "ours": True}
         rows = [

@@ -88,6 +88,17 @@ def test_the_damage_of_a_patch_is_tested_anew_after_each_step(node: Node, faulty
     assert (node.story().summary == "Working again since the downgrade.") is (faulty != "disk")
 
 
+@pytest.mark.parametrize(("is_started", "outcome", "cleared"), [(True, "unhealthy", 3), (False, "unknown", 0)])
+def test_updates_are_cleared_only_if_the_failed_service_was_started(
+    node: Node, is_started: bool, outcome: str, cleared: int
+) -> None:
+    node.breaks_at_night, node.starts_failed = True, is_started
+    node.monday("disk")
+    run = node.downgrade(search=True)
+    assert (run["outcome"], len(run["cleared"]), node.has) == (outcome, cleared, ALL_NEW)
+    assert ("the search did not restart nginx.service" in run["reason"]) is not is_started
+
+
 def test_a_failure_that_no_downgrade_fixes_ends_with_all_updates_installed(node: Node) -> None:
     node.monday("disk")
     run = node.downgrade(search=True)
