@@ -37,7 +37,7 @@ def labelled(record: ResultRecord) -> list[str]:
 def short(record: ResultRecord, limit: int) -> list[str]:
     """Return the most important labelled lines that fit in ``limit`` characters, in the usual order."""
     ranks: dict[str, int] = {name: rank for rank, name in enumerate(_MOST_IMPORTANT)}
-    candidates = []
+    candidates: list[tuple[tuple[bool, int], int, str]] = []
     for one in record.fields:
         for number, value in enumerate(one.values):
             text = " ".join(value.splitlines())

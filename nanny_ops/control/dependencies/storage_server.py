@@ -34,9 +34,7 @@ class Served:
     def why_it_must_run(self) -> str:
         """Return which guests would lose their disks if it stopped; empty if none would."""
         if self.running:
-            return (
-                f"The guest serves the disks of running guests: {join_names(guest.name for guest in self.running)}."
-            )
+            return f"The guest serves the disks of running guests: {join_names(guest.name for guest in self.running)}."
         if self.unread:
             return (
                 "The guest may serve guests whose disks are unknown: "

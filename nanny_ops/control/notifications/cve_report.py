@@ -53,7 +53,11 @@ def compose(tx: Tx, due: Due, settings: Settings, now: datetime) -> Message:
     path = f"/console/cve-report?since={days[:10]}&until={days[-10:]}"
     files = _files(report) if due.target.type == "apprise" else {}
     attached = {name: content.decode() for name, content in files.items() if len(content) <= MAX_FILE}
-    notes = [f"{name} is too large for an e-mail; download the file in the console." for name in files if name not in attached]
+    notes = [
+        f"{name} is too large for an e-mail; download the file in the console."
+        for name in files
+        if name not in attached
+    ]
     doubts = [ReportItem(name=text) for text in (*summary.warnings, *notes)]
     sections = {"Open at the end of the period": _open(report), "Limitations of this report": doubts}
     made = message.of_sections(

@@ -37,8 +37,8 @@ def _observed(target: ReportTarget, unwatched: list[str]) -> ReportTarget:
 def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
     """Yield an item for each of the first few failures that need no attention."""
     lines = story.weak_symptoms(tx, [team_id])
-    yield from (ReportItem(name=f"Failure on {line}") for line in lines[: NAMED])
-    if others := lines[NAMED :]:
+    yield from (ReportItem(name=f"Failure on {line}") for line in lines[:NAMED])
+    if others := lines[NAMED:]:
         yield ReportItem(name=f"'nanny-ops status' lists {counted(len(others), 'further failure')}")
 
 
@@ -46,4 +46,4 @@ def unread(tx: Tx, team_id: str) -> Iterator[ReportItem]:
     """Yield one item for the targets whose last regression check was incomplete."""
     if found := story.unread(tx, [team_id]):
         name = f"The last monitoring check was incomplete on {first_of(list(found), NAMED)}"
-        yield ReportItem(name=name, lines=[f"{target}: {why}" for target, why in found.items()][: NAMED])
+        yield ReportItem(name=name, lines=[f"{target}: {why}" for target, why in found.items()][:NAMED])

@@ -52,10 +52,14 @@ def _find(client: Client, which: str, *, last_run: bool) -> str:
         )
         return next((one.id for one in fits), which)
     if (run := last_night(listed)) is None:
-        raise NotFound("There is no report yet. Each run of a schedule creates a report; see 'nanny-ops schedule list'.")
+        raise NotFound(
+            "There is no report yet. Each run of a schedule creates a report; see 'nanny-ops schedule list'."
+        )
     if last_run:
         return run.id
     latest = newest(listed) or run
     if run.id != latest.id:
-        typer.echo(printable(f"This report is about a single patch; --last-run shows the report of {run.name}."), err=True)
+        typer.echo(
+            printable(f"This report is about a single patch; --last-run shows the report of {run.name}."), err=True
+        )
     return latest.id
