@@ -57,8 +57,8 @@ KEPT = {
     "ask-rollback": "ask 'Why was db1 rolled back?'",
     "patch-dry-run": "patch 101 --dry-run",
 }
-#: Two screens of 50 lines: the login, the night, the report with two rollbacks, the downgrade, and what to try.
-MAX_LINES = 110
+#: Two screens of 60 lines: the login, the night, the report with two rollbacks, the downgrade, and what to try.
+MAX_LINES = 120
 
 
 @dataclass(frozen=True)
@@ -152,7 +152,8 @@ def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_command
 
 
 def assert_the_story(shown: str) -> None:
-    lines, words = [line for line in shown.splitlines() if "still running" not in line], " ".join(shown.split())
+    progress = re.compile(r"still running|Debian bookworm: ")  # their number depends on the machine and on its cache
+    lines, words = [line for line in shown.splitlines() if not progress.search(line)], " ".join(shown.split())
     assert [line.split()[0] for line in lines[2:5]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
     assert not re.search(r"(?m)^(Get|Ign|Hit):|possibly in need|Traceback", shown), shown

@@ -25,8 +25,8 @@ PHP = "service php{0}-fpm.service running; socket /run/php/php{0}-fpm.sock liste
     ("before", "after", "lost", "others"),
     [
         (WEB, WEB, [], []),
-        (WEB, "", ["nginx.service no longer runs, and with it went TCP port 80"], []),
-        (WEB, "service nginx.service failed", ["nginx.service has failed, and with it went TCP port 80"], []),
+        (WEB, "", ["nginx.service no longer runs (also unavailable: TCP port 80)"], []),
+        (WEB, "service nginx.service failed", ["nginx.service has failed (also unavailable: TCP port 80)"], []),
         (WEB, WEB.replace("80", "81"), ["TCP port 80 of nginx.service is closed; it now listens on TCP port 81"], []),
         (WEB, WEB.replace("0.0.0.0,::", "::"), [], []),
         (
@@ -52,7 +52,7 @@ PHP = "service php{0}-fpm.service running; socket /run/php/php{0}-fpm.sock liste
         (
             f"{PHP.format('7.4')};{PHP.format('8.2')}",
             PHP.format("8.2"),
-            ["php7.4-fpm.service no longer runs, and with it went socket /run/php/php7.4-fpm.sock"],
+            ["php7.4-fpm.service no longer runs (also unavailable: socket /run/php/php7.4-fpm.sock)"],
             [],
         ),
         (

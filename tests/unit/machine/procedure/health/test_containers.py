@@ -132,7 +132,7 @@ def test_a_published_port_is_told_with_its_container() -> None:
     judgement = Judgement(Course(before), 0)
     judgement.see(ended(1)(0), 0)
     assert [change.text for change in judgement.changes] == [
-        "container:db has ended with exit code 1, and with it went TCP port 5433"
+        "container:db has ended with exit code 1 (also unavailable: TCP port 5433)"
     ]
 
 

@@ -106,7 +106,7 @@ class Change:
     def text(self) -> str:
         """Return a sentence without its full stop."""
         owner = f" of {self.item.unit or self.item.program}" if self.item.kind in ("port", "socket", "answer") else ""
-        parts = f", and with it went {listed([part.label for part in self.parts], ', ')}" if self.parts else ""
+        parts = f" (also unavailable: {listed([part.label for part in self.parts], ', ')})" if self.parts else ""
         return f"{self.item.label}{owner.removesuffix(' of ')} {self.predicate}{parts}"
 
     def record(self) -> dict[str, object]:
