@@ -304,7 +304,7 @@ def run_now(
         elif watch and run and run.maintenance_id:
             maintenance_view.follow(client, run.maintenance_id, as_json=as_json)
             if not as_json:
-                rollout_view.show_report_hint(run.id, needs_attention=client.report(run.id).needs_attention)
+                rollout_view.show_report_hint(run.id, needs_attention=bool(client.report(run.id).needs_attention))
         else:
             schedule_view.show_started(started, as_json=as_json)
 

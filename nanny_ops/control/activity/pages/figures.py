@@ -6,7 +6,7 @@ from typing import NamedTuple
 from nanny_ops.control.activity.attention import GUESTS, GuestCounts
 from nanny_ops.control.activity.overview import Overview
 from nanny_ops.control.fleet import guest_search
-from nanny_ops.control.fleet.guest_search import Entry
+from nanny_ops.control.fleet.guest_search import Entry, Updates
 from nanny_ops.control.guest_state.store import Machine
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -46,7 +46,11 @@ def of(fleet: Overview, guests: GuestCounts) -> list[Figure]:
 def _current(guests: GuestCounts) -> Figure:
     updates = guests.updates
     total = updates.total() - updates["left_alone"] - updates[""]
-    others = {"security": "with security updates", "pending": "with other updates", "unknown": "unknown"}
+    others: dict[Updates, str] = {
+        "security": "with security updates",
+        "pending": "with other updates",
+        "unknown": "unknown",
+    }
     note = ", ".join(f"{updates[key]:,} {words}" for key, words in others.items() if updates[key])
     note = note or counted(total, "guest")
     if updates["left_alone"]:
