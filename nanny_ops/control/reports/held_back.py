@@ -219,6 +219,14 @@ def _of_story(name: str, status: str, record: ResultRecord) -> ReportItem:
     return ReportItem(name=name, tone="bad").with_record(record.replacing(status))
 
 
+def beside_new_failure(earlier: ReportItem) -> ReportItem:
+    """Return the item of an earlier failure without the facts that would seem to be about a new one."""
+    record = _record_of(earlier)
+    failures = [f"not repaired since an earlier run: {one}" for one in record.values("failure")]
+    kept = record.only("held", "note", "planned", "action")
+    return earlier.with_record(kept.adding(status=failures or "not repaired since an earlier run"))
+
+
 def _record_of(item: ReportItem) -> ResultRecord:
     return result_record.merged(item.record)
 

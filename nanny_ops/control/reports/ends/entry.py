@@ -21,7 +21,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.reports import arrears, patched, results
 from nanny_ops.control.reports.ends import after_tries
 from nanny_ops.control.reports.ends.after_tries import End
-from nanny_ops.control.reports.held_back import HeldItems
+from nanny_ops.control.reports.held_back import HeldItems, beside_new_failure
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED, item_of, verdict_of
@@ -155,8 +155,9 @@ def of_targets(
             troubles = [_problem(tx, target, proposed)]
         else:
             troubles = list(_warnings(target, chosen, holds.days, held.own.get(key, ())))
-        if key in held.losses:
-            troubles.append(held.losses[key])
+        if loss := held.losses.get(key):
+            has_two_failures = key in held.damaged and _was_rolled_back(judged)
+            troubles.append(beside_new_failure(loss) if has_two_failures else loss)
         known_fixes = {*(package.name for package in spared if package.security), *(end.fixes if end else ())}
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
         is_excluded = row is not None and row.guest_id in unpatched

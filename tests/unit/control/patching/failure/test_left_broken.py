@@ -104,3 +104,7 @@ def test_a_report_does_not_say_that_a_guest_with_an_older_loss_runs(fleet: TestC
     assert "Failure: before the rollback" in report
     assert "rolled back after a failed update, needs repair" in report
     assert "Status: healthy" not in report
+    (item,) = fleet.get(f"/api/reports/{key}").json()["summary"][0]["items"]
+    fields = {one["name"]: one["values"] for one in item["record"]["fields"]}
+    assert fields["status"][1:] == ["not repaired since an earlier run: app.service has failed"]
+    assert [len(fields[name]) for name in ("failure", "cause", "data_loss")] == [1, 1, 1]
