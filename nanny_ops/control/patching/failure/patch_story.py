@@ -135,7 +135,8 @@ def _known_step(
         today = story.at(tx, patch.team_id, status_update.place(tx, patch))
         harmful = (patch.id, patch.request_as(PatchSpec).verifies)
         if today.story and today.condition.may_be_broken and today.story.order_id in harmful:
-            return _actions_of(today).adding(note=today.offer.notes), rest
+            status = story.UNCHECKED if story.UNCHECKED in today.story.as_record().values("status") else None
+            return _actions_of(today).adding(status=status, note=today.offer.notes), rest
     elif sequel(tx, patch, verdict):
         return ResultRecord(), verdict.without(*_SURVIVED)
     elif verdict.reason(*_SURVIVED) and verdict.breakage:

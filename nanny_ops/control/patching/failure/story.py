@@ -40,6 +40,7 @@ from nanny_ops.protocol.verdict import CODES, WAY_BACK, Breakage, TargetVerdict
 
 RESTORED = "the rollback fixed the failure"
 MENDED = "no longer needs repair"
+UNCHECKED = "rolled back after the patch; no health check has run since"
 #: The fields of a stored verdict that stay true; pending updates, for example, may have been installed since.
 _LASTING: tuple[FieldName, ...] = ("status", "failure", "log", "cause", "downgraded", "safeguards", "data_loss")
 
@@ -264,7 +265,7 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
     if way.is_taken and not verdict.reason(Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED):
         story = story.replacing(
             "rolled back, but not checked since",
-            status="rolled back after the patch; no health check has run since",
+            status=UNCHECKED,
             data_loss=data_loss.UNTIMED,
             action=f"run '{patch}', which checks that the guest works again",
         )
