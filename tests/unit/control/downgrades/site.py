@@ -179,7 +179,7 @@ class Node:
         return "ok", done, report | {"watch": {"result": "healthy"}}
 
     def _look(self, record: Record) -> Record:
-        probes = [{"name": one["kind"], "stage": "before", "healthy": not self._fails} for one in record["probes"]]
+        probes = [_probed(one, fails=self._fails) for one in record["probes"]]
         if not record["regression_check"]:
             return {"probes": probes}
         suspects = [
@@ -201,6 +201,13 @@ class Node:
             symptom["last_at"] = stamp(self.now - timedelta(hours=1))
         found = [symptom] if self.signal and not self.breaks_at_night else []
         return {"probes": probes, "regression_check": {"patch_ids": ["patch-1"], "regressions": found}}
+
+
+def _probed(probe: Record, *, fails: bool) -> Record:
+    result = {"name": probe["kind"], "stage": "before", "healthy": not fails}
+    if url := probe.get("url"):
+        result |= {"name": f"http {url}", "reason": f"{url} answered 502." if fails else ""}
+    return result
 
 
 def _broken(suspect: str) -> Record:

@@ -2,8 +2,12 @@
 
 import re
 
+import pytest
+
 from tests.support import transcripts
 from tests.support.typed_command import typed
+from tests.unit.control.downgrades.site import Node
+from tests.unit.control.downgrades.test_golden_messages import Debian, fail_later
 from tests.unit.control.downgrades.test_printed_commands import Admin, admin
 
 __all__ = ["admin"]
@@ -11,6 +15,13 @@ __all__ = ["admin"]
 PAGE = "after-a-failure.md"
 #: The control plane runs in the command's process here, and logs to the same stream.
 LOG_LINE = re.compile(r"(?m)^.*operation ended.*\n")
+
+
+@pytest.fixture
+def node(node: Node, monkeypatch: pytest.MonkeyPatch) -> Debian:
+    made = Debian(node.http, node.now, signal="request")
+    monkeypatch.setitem(vars(node.http.app.state.control), "clock", lambda: made.now)
+    return made
 
 
 def compare(admin: Admin, *lines: str) -> None:
@@ -21,14 +32,14 @@ def compare(admin: Admin, *lines: str) -> None:
         transcripts.check(PAGE, f"nanny-ops {line}", LOG_LINE.sub("", done.output))
 
 
-def test_the_shown_downgrade_ends_a_regression(admin: Admin) -> None:
-    admin.node.monday("nginx")
-    compare(admin, "guest show web1", "patch downgrade web1", "patch downgrade web1 nginx")
+def test_the_shown_downgrade_ends_a_regression(admin: Admin, node: Debian) -> None:
+    fail_later(node, "nginx", "named")
+    compare(admin, "patch downgrade web1", "patch downgrade web1 nginx")
     assert (admin.old, admin.state) == ("nginx", "works")
 
 
-def test_the_shown_search_finds_an_update_by_its_probe(admin: Admin) -> None:
-    admin.node.signal = ""
-    admin.node.monday("openssl")
+def test_the_shown_search_finds_an_update_by_its_probe(admin: Admin, node: Debian) -> None:
+    node.signal = ""
+    fail_later(node, "openssl")
     compare(admin, "patch downgrade web1 --search --probe http://localhost/cart")
     assert admin.old == "openssl"
