@@ -37,5 +37,5 @@ def test_a_run_that_waits_for_its_next_check_has_no_end_yet(node: Node) -> None:
     report = start(node)
     node.work()
     lead = node.http.get(report).json()["lead"]
-    assert "Work remains" in lead
+    assert "The run is not finished" in lead
     assert "still running" in lead

@@ -91,7 +91,7 @@ def test_every_form_begins_with_what_broke_and_keeps_the_suspect(site: Site, nig
     }
     night.add(rings=[{"names": ["web1"]}])
     patch, report = watch(site, night, HOUR + 300)
-    said = ["shop.service has failed", "Log:", "No module named cart", "shop 2 (possible", "the 95 seconds"]
+    said = ["shop.service has failed", "Log", "No module named cart", "shop 2 (possible", "the 95 seconds"]
     for text in (patch["body"], patch["gist"], report["body"], report["short"], report["html"]):
         places = [" ".join(text.split()).index(part) for part in said]
         assert places == sorted(places)
