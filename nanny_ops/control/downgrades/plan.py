@@ -120,7 +120,7 @@ def _require_free(tx: Tx, machine: Machine) -> None:
         raise Conflict(refusal)
     for other in order_store.open_of_kind(tx, machine.agent.team_id, patch_downgrade.PARENT_KIND):
         if other.request_as(DowngradeSpec).place == machine.place:
-            advice = f"Wait for its result, or run 'nanny-ops order cancel {other.id}'."
+            advice = f"Wait for its result, or run 'nanny-ops task cancel {other.id}'."
             raise Conflict(f"Another downgrade of {machine.name} is still running. {advice}", order_id=other.id)
 
 

@@ -182,7 +182,7 @@ def _confirm(plan: DowngradePlan, *, yes: bool) -> None:
 
 
 def _follow(client: Client, order_id: str) -> DowngradeRun:
-    with patch_wait.report_if_interrupted(f"nanny-ops order show {order_id}"):
+    with patch_wait.report_if_interrupted(f"nanny-ops task show {order_id}"):
         for _, event in client.watch("orders", order_id):
             if event.get("status") == Status.RUNNING and event.get("reason"):
                 typer.echo(printable(event["reason"]), err=True)

@@ -97,13 +97,13 @@ class Session:
             _say(
                 "The search could not be cancelled, so updates may still be downgraded. "
                 "It installs them again by itself when its question expires.",
-                f"To install them sooner, run 'nanny-ops order cancel {self.order_id}'.",
+                f"To install them sooner, run 'nanny-ops task cancel {self.order_id}'.",
             )
             raise typer.Exit(patch_wait.UNKNOWN) from None
         else:
             _say("Waiting until all updates are installed again.")
         interrupts.are_allowed = True
-        with patch_wait.report_if_interrupted(f"nanny-ops order show {self.order_id}"):
+        with patch_wait.report_if_interrupted(f"nanny-ops task show {self.order_id}"):
             return self._follow(is_answering=False)
 
 

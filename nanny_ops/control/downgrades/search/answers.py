@@ -28,7 +28,7 @@ def answer(tx: Tx, order: StoredOrder, given: SearchAnswer, now: datetime) -> St
     if earlier:
         raise Conflict(f"Test {given.step} already has the result '{earlier}', which cannot be changed.")
     if order.status not in OPEN or search.question is None:
-        raise Conflict(f"This search is not waiting for an answer. See 'nanny-ops order show {order.id}'.")
+        raise Conflict(f"This search is not waiting for an answer. See 'nanny-ops task show {order.id}'.")
     if search.question.step != given.step:
         raise Conflict(f"The search is waiting for the result of test {search.question.step}, not test {given.step}.")
     search.question, search.answer = None, given

@@ -110,7 +110,7 @@ def restart_step(services: Sequence[StaleService], target: str, named: str) -> s
         return f"restart each service when the host's guests can tolerate that, or run 'nanny-ops reboot {named}'"
     if len(services) > MAX_RESTARTS or not all(map(_can_be_restarted, services)):
         return f"run 'nanny-ops reboot {named}'; the guest is down during the reboot"
-    start = ["nanny-ops", "order", "run", "restart", "--guest", named, "--set"]
+    start = ["nanny-ops", "task", "run", "restart", "--guest", named, "--set"]
     commands = " and ".join(f"'{shlex.join([*start, f'unit={one.name}', '--watch'])}'" for one in services)
     if any(_ENGINE.match(one.name) for one in services):
         return f"run {commands}; the restart may stop all containers, and those without a restart policy stay down"

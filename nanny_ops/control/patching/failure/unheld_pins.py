@@ -78,7 +78,7 @@ def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
     if target.agent is None or UNPIN not in target.agent.features:
         return f"To remove the pins from {target.name}, run 'nanny-ops patch {named}', or delete {PIN_FILE} there."
     where = f"--guest {named}" if target.guest else target.name
-    step = f"run 'nanny-ops order run unpin {where} --watch'"
+    step = f"run 'nanny-ops task run unpin {where} --watch'"
     return f"Optional: to let apt install these updates on {target.name} now, {step}. Held versions stay pinned."
 
 

@@ -175,7 +175,7 @@ def test_after_a_lost_connection_the_search_installs_all_updates_again_by_itself
     lose_connection(admin, 1000)
     done = admin.run()
     assert done.exit_code == patch_wait.UNKNOWN, done.output
-    (order_id,) = re.findall(r"'nanny-ops order cancel (\S+)'", done.stderr)
+    (order_id,) = re.findall(r"'nanny-ops task cancel (\S+)'", done.stderr)
     admin.node.now += timedelta(minutes=31)
     admin.work(until_ended=f"/api/orders/{order_id}")
     assert admin.node.has == ALL_UPDATED

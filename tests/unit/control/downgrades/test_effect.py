@@ -13,7 +13,7 @@ from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.downgrades.site import Node, Record
 from tests.unit.control.downgrades.test_course import messages
 
-RESTART = "'nanny-ops order run restart --guest web1 --set unit=docker.service --watch'"
+RESTART = "'nanny-ops task run restart --guest web1 --set unit=docker.service --watch'"
 
 
 @dataclass

@@ -160,7 +160,7 @@ def test_an_order_for_a_stopped_guest_is_refused_at_once(failed: PackagedFleet) 
 
 
 def test_hold_remove_of_a_package_that_is_only_pinned_says_how_to_remove_the_pin(failed: PackagedFleet) -> None:
-    with pytest.raises(NotFound, match=r"Still pinned on shop .*: libssl\. .*order run unpin --guest shop"):
+    with pytest.raises(NotFound, match=r"Still pinned on shop .*: libssl\. .*task run unpin --guest shop"):
         said("hold remove libssl")
     assert failed.guests["shop"].pins == BOTH
 
@@ -235,7 +235,7 @@ def test_the_result_and_the_message_of_a_patch_name_a_pinned_security_update(
     assert FIX in " ".join(capsys.readouterr().out.split())
     assert FIX in said(f"patch show {key}")
     assert f"{FIX}. Optional: to let apt install these updates" in messages(failed, "patch.ended")
-    assert "'nanny-ops order run unpin --guest shop --watch'" in messages(failed, "patch.ended")
+    assert "'nanny-ops task run unpin --guest shop --watch'" in messages(failed, "patch.ended")
     said("order run unpin --guest shop")
     failed.run(600)
     assert FIX not in said(f"patch show {key}")
