@@ -54,7 +54,7 @@ def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
     for words in (
         "Saturday, 2026-02-14, from 02:30 to 06:30 (Europe/Berlin)",
         "To patch: web1",
-        "Left out: web2.",
+        "Skipped: web2.",
     ):
         assert words in preview
     assert 'value="web, db"' in preview
