@@ -168,7 +168,7 @@ def assert_the_story(shown: str) -> None:
     assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
     assert "3 of 3 requests GET /export at demo-contacts failed" in words, shown
     assert "Cause: demo-contacts" not in words, shown  # a failed request is no direct evidence
-    assert "nanny-ops patch downgrade 103 --search" in words, shown
+    assert "nanny-ops patch downgrade mail1 --search" in words, shown
     assert "demo-contacts uses" not in words, shown
     assert "Downgraded: demo-contacts from 1.4-2 to 1.4-1" in words, shown
     assert "with Monday's data: Ada, Ben, Cem, Dora, Emil, Fay." in words, shown
