@@ -184,7 +184,7 @@ def test_the_client_of_a_broken_database_is_not_patched(sim: SimulatedFleet) -> 
     sim.machines["db"].outcome = "unhealthy"
     key = night(sim, rings=[{"max_failures": 1}], select={"names": ["test", "db"]})
     assert sim.begun() == ["db"]
-    assert "It uses db" in sim.targets(key)["test"].reason
+    assert "depends on db, which has been broken" in sim.targets(key)["test"].reason
 
 
 @pytest.mark.parametrize(("connected", "state"), [("mail", "needs_repair"), ("test", "works")])
