@@ -58,7 +58,7 @@ def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
         summary = f"No stored patch of {listed(targets)} was rolled back{searched}."
         return ToolResult(summary=summary, sources=["/api/orders"])
     told = [
-        f"{target.name}, patch of {minute(order.created_at)}: {cause} 'nanny-ops patch show {order.id}' has the logs."
+        f"{target.name}, patch of {minute(order.created_at)}:\n{cause}\n'nanny-ops patch show {order.id}' has the logs."
         for target, (order, cause) in list(found.items())[:MAX_TOLD]
     ]
     rows = [target.row(ordered=minute(one.created_at), cause=why, order=one.id) for target, (one, why) in found.items()]
