@@ -67,7 +67,7 @@ def is_monitor(url: str) -> bool:
 
 def advice(url: str) -> str:
     """Return what to set in the monitor of a checked URL."""
-    called = f"nanny-ops calls the monitor every {_minutes(INTERVAL)}, and after each run."
+    called = f"The control plane calls the monitor every {_minutes(INTERVAL)}, and after each run."
     if _is_kuma(httpx.URL(url)):
         seconds = int(SILENCE.total_seconds())
         return f"{called} In Uptime Kuma, set Heartbeat Interval to {seconds} seconds and Retries to 0."

@@ -72,8 +72,9 @@ def without_cause(
 def not_fixed(machine: Machine, search: SearchProgress, sources: Sequence[str]) -> ResultRecord:
     """Return the finding that the failure has another cause."""
     details = dict.fromkeys(one.detail for one in search.steps if one.detail)
+    cleared = "the tested updates" if search.left_out else "the recent updates"
     return result_record.of(
-        f"failure continues; the {'tested' if search.left_out else 'recent'} updates are not the cause",
+        f"failure continues; {cleared} are not the cause",
         status="the test fails with and without the updates",
         failure=[f"your probe: {detail}" for detail in details],
         cause=f"unknown; downgrading {texts.names(sources)} did not fix the failure",

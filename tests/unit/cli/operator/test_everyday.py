@@ -131,8 +131,10 @@ tzdata   1.0   2027a  no""",
   Log:        No module cart (shop.service)
   Cause:      shop 2.0 (possible: the failed service belongs to the package)
   Held:       shop 2.0, until a newer version is available
+  Pending:    security updates undone by the rollback: openssl
   Data loss:  changes made since the snapshot were discarded
-  Action:     run 'nanny-ops patch shop --exclude shop' to install the other updates, \
+  Action:     check whether the guest received data during that time, and enter that data again
+              run 'nanny-ops patch shop --exclude shop' to install the other updates, \
 except those that depend on a held version
 Details: nanny-ops patch show ORDER""",
     ),
