@@ -63,7 +63,7 @@ def test_successful_run_prints_nothing(server: Server, operator: httpx.Client, e
 
 def test_a_careful_run_without_protection_says_so(server: Server, operator: httpx.Client, enrol: Enrol) -> None:
     code, text = run_unit(server, operator, "--agent bare", [(enrol("bare", platform="debian"), "ok")])
-    assert (code, text.partition("; ")[2]) == (0, "unprotected; not verified\n")
+    assert (code, text.partition("; ")[2]) == (0, "patched without a snapshot; not verified\n")
 
 
 def test_batch_exit_code_is_that_of_the_worst_outcome(server: Server, operator: httpx.Client, enrol: Enrol) -> None:

@@ -85,9 +85,10 @@ def test_mail_target_added_in_the_console_receives_the_report(
         add_mail(page, mailbox)
         play_night(server)
         until(lambda: any(mail.is_multipart() for mail in mailbox.mails))
-    mail, title = mailbox.mails[-1], "weekly: 1 rolled back, 4 patched, 1 unprotected"
+    mail = mailbox.mails[-1]
+    title = 'Patch run "weekly": 1 guest rolled back; 4 guests updated; 1 guest patched without a snapshot'
     assert (mail["Subject"], mail.get_content_type()) == (f"[nanny-ops] {title}", "multipart/alternative")
-    assert "1 security fix: openssl" in mail.get_body(("plain",)).get_content()
+    assert "Installed:  openssl (security)" in mail.get_body(("plain",)).get_content()
 
     reader = page.context.new_page()
     reader.set_viewport_size(PHONE)
