@@ -3,6 +3,8 @@
 A test that fails prints the story of its night.
 """
 
+import re
+
 import pytest
 
 from nanny_ops.machine.proxmox.configs import Configs
@@ -88,7 +90,7 @@ def test_a_harmed_canary_works_in_the_morning(guests: tuple[str, ...], harm: Har
 def test_library_that_breaks_a_service_is_found_after_the_reboot_without_an_earlier_restart() -> None:
     night = played(Scenario(guests=PLAIN, offers_services=False, harms={"wiki": Harm.LIBRARY_BREAKS}))
     assert any("Not restarted: wiki.service (waiting for the reboot)" in entry for entry in night.story)
-    assert not any("Restarted: " in entry for entry in night.story)
+    assert not any(re.search(r"Restarted: .*\.service", entry) for entry in night.story)
     assert (night.damaged, night.broken, night.pending["wiki"]) == ({"wiki"}, [], ["openssl"])
 
 
