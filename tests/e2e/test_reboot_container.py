@@ -11,6 +11,11 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.lxc
 
 
+def started_at(site: Site) -> int:
+    """Return the start time of the container's first process; other fields of its status change while it runs."""
+    return int(site.inside(site.post.vmid, "cat", "/proc/1/stat").stdout.rpartition(b")")[2].split()[19])
+
+
 def rebooted(site: Site, **asked: Any) -> dict[str, Any]:
     """Order a reboot of the container and return it at its end."""
     order = {"agent_id": site.post.agent.id, "vmid": str(site.post.vmid), "timeout_seconds": 120, **asked}
@@ -30,19 +35,18 @@ def rebooted(site: Site, **asked: Any) -> dict[str, Any]:
 
 @pytest.mark.rows("F14")
 def test_reboot_restarts_the_container_and_changes_its_boot_marker(site: Site) -> None:
-    vmid = site.post.vmid
-    before = site.inside(vmid, "cat", "/proc/1/stat").stdout
+    before = started_at(site)
     found = rebooted(site, reason="new libc")
     assert (found["status"], found["outcome"]) == ("completed", "ok"), found
     assert found["before"] != found["after"]
-    assert site.inside(vmid, "cat", "/proc/1/stat").stdout != before
+    assert started_at(site) != before
 
 
 @pytest.mark.rows("PVE-29")
 @pytest.mark.parametrize("why", ["locked", "no quorum"])
 def test_reboot_is_blocked_for_a_locked_container_or_without_quorum(site: Site, why: str) -> None:
     vmid, cluster = site.post.vmid, site.lab.cluster
-    before = site.inside(vmid, "cat", "/proc/1/stat").stdout
+    before = started_at(site)
     try:
         cluster.update(vmid, lock="backup" if why == "locked" else None)
         cluster.quorate = why == "locked"
@@ -52,4 +56,4 @@ def test_reboot_is_blocked_for_a_locked_container_or_without_quorum(site: Site, 
         cluster.quorate = True
     assert found["outcome"] == "blocked", found
     assert why in found["explanation"]
-    assert site.inside(vmid, "cat", "/proc/1/stat").stdout == before
+    assert started_at(site) == before
