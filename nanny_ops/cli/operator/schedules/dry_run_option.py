@@ -29,9 +29,9 @@ def confirm(context: typer.Context) -> None:
 
 
 def warn_if_typed(context: typer.Context, stored: Schedule) -> None:
-    """Say on stderr that ``--dry-run`` stored a schedule, and how to make that schedule install updates."""
+    """Say on stderr that ``--dry-run`` stored a schedule, and how to make it install updates or remove it."""
     if DRY_RUN in context.meta[OPTION_NAMES]:
-        warn(
-            f"The schedule was stored, and its runs only scan for updates (--scan-only). {PREVIEW} "
-            f"To undo --dry-run: nanny-ops schedule change {shlex.quote(stored.name)} --apply"
-        )
+        name = shlex.quote(stored.name)
+        warn(f"The schedule was stored, and its runs only scan for updates (--scan-only). {PREVIEW}")
+        installing = f"To make it install updates: nanny-ops schedule change {name} --careful --apply"
+        print_lines([installing, f"To remove it: nanny-ops schedule remove {name}"], err=True)

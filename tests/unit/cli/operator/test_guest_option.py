@@ -46,6 +46,15 @@ def test_dry_run_of_a_new_schedule_says_that_it_is_stored(run: Run) -> None:
     assert answer(run, "schedule change week --apply")["policy"]["protect"] == "prefer-snapshot"
 
 
+def test_dry_run_of_a_new_schedule_gives_the_commands_to_install_and_to_remove(run: Run) -> None:
+    lines = run("schedule add week sat 02:00 --dry-run").stderr.splitlines()
+    commands = dict(line.split(": nanny-ops ") for line in lines[-2:])
+    policy = answer(run, commands["To make it install updates"])["policy"]
+    assert (policy["mode"], policy["protect"]) == ("apply", "prefer-snapshot")
+    run(commands["To remove it"])
+    assert answer(run, "schedule list") == []
+
+
 @pytest.mark.parametrize(("reply", "modes"), [(False, []), (True, ["dry-run"])])
 def test_dry_run_asks_on_a_terminal_before_it_stores_a_schedule(
     run: Run, monkeypatch: pytest.MonkeyPatch, reply: bool, modes: list[str]
