@@ -48,6 +48,8 @@ PLURALS = {
     **{f"nanny-ops {noun} list": "hosts or guests" for noun in ("updates", "pending", "upkeep")},
     "nanny-ops exception list": "holds",
 }
+#: What an empty list adds, if its user may have meant another list.
+OTHER_LISTS = {"nanny-ops task list": "'nanny-ops task history' lists the tasks of nanny-ops, such as patches."}
 #: The keys of ``ctx.meta`` for the arguments and the option names of the running command, as they were typed.
 ARGUMENTS, OPTION_NAMES = "arguments", "option names"
 YES = ("--yes", "-y")
@@ -322,6 +324,8 @@ def empty_message(ctx: Any) -> str:
     sentences += [f"Try {parameter.opts[0]}: {parameter.help[0].lower()}{parameter.help[1:]}" for parameter in widen]
     if team := credential.team():
         sentences.append(f"Only the team {VIEW.get().named(team)} was asked.")
+    if path in OTHER_LISTS:
+        sentences.append(OTHER_LISTS[path])
     return " ".join(sentences)
 
 

@@ -1,7 +1,9 @@
 """``nanny-ops task`` reaches the tasks of nanny-ops, and still lists the failed tasks of Proxmox VE."""
 
 import pytest
+from typer.testing import CliRunner
 
+from nanny_ops.cli.operator import main
 from nanny_ops.cli.terminal import table
 from nanny_ops.errors import NotFound
 from tests.unit.cli.operator.test_mistakes import Run, answer, run
@@ -21,6 +23,7 @@ def test_task_commands_match_the_order_commands(run: Run) -> None:
 def test_task_list_keeps_listing_only_proxmox_tasks(run: Run) -> None:
     answer(run, "patch run --guest web1")
     assert answer(run, "task list") == []
+    assert "'nanny-ops task history'" in CliRunner().invoke(main.app, "task list", prog_name="nanny-ops").stderr
 
 
 def test_unknown_task_names_both_lists(run: Run) -> None:
