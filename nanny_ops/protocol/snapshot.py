@@ -29,10 +29,10 @@ def description(operation_id: str, change: str = "patch", expires_at: datetime |
     All releases recognize their snapshots by the words up to the semicolon. The control plane can move the expiry
     later on, so the description also names the command that shows the current one.
     """
-    planned = f"by {moment(expires_at)} if the {change} succeeds" if expires_at else "no date is known yet"
+    planned = f"by {moment(expires_at)} if the {change} succeeds" if expires_at else "not decided yet"
     return (
         f"Made before operation {operation_id}; nanny-ops took this snapshot so that the {change} can be rolled back.\n"
-        f"Expires: {planned}; 'nanny-ops snapshot list' shows the current date.\n"
+        f"Expires: {planned}; 'nanny-ops snapshot list' shows the expiry that applies.\n"
         f"Result: nanny-ops patch show {operation_id}"
     )
 

@@ -15,7 +15,20 @@ from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.operator.support.short_id import UUID
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, moment, show, show_one, warn
+from nanny_ops.cli.terminal.table import (
+    AsJson,
+    Column,
+    Extra,
+    Limit,
+    Note,
+    age,
+    flag,
+    is_window,
+    moment,
+    show,
+    show_one,
+    warn,
+)
 from nanny_ops.cli.terminal.value_format import in_words, printable
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
@@ -174,13 +187,19 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
         "before": row.operation_id,
         "rollback possible": "yes, its task has not ended" if row.in_use else None,
         "task": row.upid,
-        "expires": f"{moment(row.expires_at)} UTC" if row.expires_at else None,
+        "expires": f"{moment(row.expires_at)} UTC" if _shows_expiry(row) else None,
         "removed by": row.removed_by,
     }
 
 
 def _row(row: SnapshotRow) -> dict[str, Any]:
-    return {**asdict(row), "who": f"{row.vmid} {row.guest}".strip()}
+    expires_at = row.expires_at if _shows_expiry(row) else None
+    return {**asdict(row), "who": f"{row.vmid} {row.guest}".strip(), "expires_at": expires_at}
+
+
+def _shows_expiry(row: SnapshotRow) -> bool:
+    """Return whether an expiry is shown; that of a removed snapshot is only for scripts, as a released value."""
+    return bool(row.expires_at) and not (is_window() and row.state in {"removed", "gone"})
 
 
 def _print_pruning(response: Pruning) -> None:

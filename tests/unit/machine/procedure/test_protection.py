@@ -196,7 +196,7 @@ def test_an_unfinished_snapshot_stops_the_patch_although_its_guest_looks_idle(tm
 
 
 @pytest.mark.parametrize(
-    ("hours", "expiry"), [(48, "by 2026-11-23 21:16 UTC if the patch succeeds"), (ANY_AGE, "no date is known yet")]
+    ("hours", "expiry"), [(48, "by 2026-11-23 21:16 UTC if the patch succeeds"), (ANY_AGE, "not decided yet")]
 )
 def test_snapshot_description_gives_the_reason_the_expiry_and_the_command(
     tmp_path: Path, hours: int, expiry: str
@@ -206,6 +206,6 @@ def test_snapshot_description_gives_the_reason_the_expiry_and_the_command(
     (taken,) = play.node.snapshots.values()
     assert taken["description"].splitlines() == [
         "Made before operation op-1; nanny-ops took this snapshot so that the patch can be rolled back.",
-        f"Expires: {expiry}; 'nanny-ops snapshot list' shows the current date.",
+        f"Expires: {expiry}; 'nanny-ops snapshot list' shows the expiry that applies.",
         "Result: nanny-ops patch show op-1",
     ]

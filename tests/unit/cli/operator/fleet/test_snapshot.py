@@ -9,7 +9,7 @@ from nanny_ops.cli.operator.fleet import snapshot
 from nanny_ops.cli.operator.fleet.snapshot import _print_pruning, summary
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.prune import KeptSnapshot, Prune, Pruning, Removal
-from nanny_ops.protocol.snapshot import SnapshotRow
+from nanny_ops.protocol.snapshot import SnapshotRow, SnapshotState
 
 ROW = SnapshotRow(
     id="snapshot-1", kind="snapshot", name="nanny-1", storage="", state="kept", there=None, why="Last looked long ago.",
@@ -30,6 +30,17 @@ def test_summary_shows_whether_the_snapshot_is_known_to_exist() -> None:
     assert told["rollback possible"]
     sure = summary(replace(ROW, there=False, checked_at="2026-01-31T02:00:00Z"))
     assert sure["exists"].startswith("no, as of ")
+
+
+@pytest.mark.parametrize(
+    ("state", "is_terminal", "is_shown"), [("kept", True, True), ("removed", True, False), ("removed", False, True)]
+)
+def test_a_terminal_shows_no_expiry_of_a_removed_snapshot(
+    monkeypatch: pytest.MonkeyPatch, state: SnapshotState, is_terminal: bool, is_shown: bool
+) -> None:
+    monkeypatch.setattr(snapshot, "is_window", lambda: is_terminal)
+    row = replace(ROW, state=state, expires_at="2026-02-01T02:00:00Z")
+    assert (bool(snapshot._row(row)["expires_at"]), bool(summary(row)["expires"])) == (is_shown, is_shown)
 
 
 def test_prune_output_lists_removals_and_spared_snapshots(capsys: pytest.CaptureFixture[str]) -> None:
