@@ -108,4 +108,4 @@ def _snapshot(context: JobContext, run_result: RunResult) -> str:
         return ""
     if run_result.end is not None and step_end.changed_nothing(run_result.end):
         return f"Snapshot {left.name} is not needed; this job could not remove it, so it expires."
-    return f"Snapshot {left.name} is kept."
+    return f"Snapshot {left.name} was kept."

@@ -442,7 +442,7 @@ class Workflow:
         if not automatic.mends(context, _output(run_result)):
             return None
         run_result = self._recovered(run_result)
-        script = "" if run_result.outcome in GOOD else f" The script: {run_result.reason}"
+        script = "" if run_result.outcome in GOOD else f" Installation before the downgrade: {run_result.reason}"
         return replace(run_result, reason=failure.reason + script, end=ending.of_downgrade(run_result))
 
     def _recovered(self, run_result: RunResult) -> RunResult:
@@ -469,10 +469,11 @@ class Workflow:
         context.journal.note(rolled_back=bool(context.journal.facts.rolled_back))
         how = back.reason if back else "The result of the rollback could not be recorded."
         has_succeeded = back is not None and back.outcome == "ok"
+        installation = f"Installation before the rollback: {reason.without_restarts(run_result)}"
         return replace(
             run_result,
             outcome=Outcome.ROLLED_BACK if has_succeeded else Outcome.ROLLBACK_FAILED,
-            reason=" ".join(filter(None, [how, failure.reason, f"The script: {reason.without_restarts(run_result)}"])),
+            reason=" ".join(filter(None, [how, failure.reason, installation])),
             end=ending.of_rollback(context, has_succeeded=has_succeeded),
         )
 
@@ -507,7 +508,7 @@ def repair_options(context: JobContext) -> list[str]:
 
 def _left_broken(run_result: RunResult, failure: RunResult, obstacle: str) -> RunResult:
     words = [failure.reason, obstacle]
-    words.append(f"The script: {run_result.reason}" if failure.reason else run_result.reason)
+    words.append(f"Result of the update: {run_result.reason}" if failure.reason else run_result.reason)
     # A script that has failed itself keeps its outcome, which says more.
     worse = failure if run_result.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else run_result
     return replace(run_result, outcome=worse.outcome, reason=" ".join(filter(None, words)), end=failure.end)

@@ -210,7 +210,7 @@ def test_a_dry_run_probes_where_its_plan_asks_for_it(tmp_path: Path) -> None:
 
 NOT_BEGUN, UNTOUCHED = "The task was cancelled. The script was not started.", "Nothing was changed."
 AGAIN = "The guest is stopped again, as before."
-CANCELLED, DONE = Outcome.CANCELLED, "The task was cancelled. The script: 1 package."
+CANCELLED, DONE = Outcome.CANCELLED, "The task was cancelled. Result of the update: 1 package."
 #: The step that goes on when the order is cancelled; what it comes to, what is said, and whether the snapshot is kept.
 CANCELS = {
     "preflight": (CANCELLED, [NOT_BEGUN, UNTOUCHED], False),
@@ -221,13 +221,13 @@ CANCELS = {
     "baseline": (CANCELLED, [NOT_BEGUN, "A hook was started; no package was changed.", AGAIN], False),
     "script": (
         CANCELLED,
-        ["the script and its children were ended.", INTERRUPTED, AGAIN, "is kept."],
+        ["the script and its children were ended.", INTERRUPTED, AGAIN, "was kept."],
         True,
     ),
-    "hook-2": (CANCELLED, [DONE, AGAIN, "is kept."], True),
-    "bake": (CANCELLED, [DONE, AGAIN, "is kept."], True),
-    "probe": (CANCELLED, [DONE, AGAIN, "is kept."], True),
-    "rollback": (Outcome.ROLLED_BACK, ["Rolled back to nanny-", "The script: 1 package."], True),
+    "hook-2": (CANCELLED, [DONE, AGAIN, "was kept."], True),
+    "bake": (CANCELLED, [DONE, AGAIN, "was kept."], True),
+    "probe": (CANCELLED, [DONE, AGAIN, "was kept."], True),
+    "rollback": (Outcome.ROLLED_BACK, ["Rolled back to nanny-", "before the rollback: 1 package."], True),
     "restore": (Outcome.OK, ["1 package."], True),
     "release": (Outcome.OK, ["1 package."], True),
 }

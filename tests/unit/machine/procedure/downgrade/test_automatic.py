@@ -29,7 +29,7 @@ NIGHT = {"probes": [UNIT], "auto_downgrade": True}
 def test_a_broken_guest_without_a_snapshot_is_downgraded_and_checked_again(guest: AptGuest) -> None:
     result = guest.patch("3", **NIGHT)
     assert (result.outcome, result.end) == ("ok", "downgraded")
-    assert "The script:" not in result.reason
+    assert "Installation before the downgrade:" not in result.reason
     assert guest.version == "1"
     assert [(one.version, one.why) for one in guest.report.suspects] == [("3", "downgraded")]
     assert [(probe.stage, probe.healthy) for probe in guest.report.probes] == [("before", True), ("after", True)]
@@ -97,7 +97,7 @@ def test_a_package_on_which_dpkg_has_failed_is_downgraded_and_the_patch_stays_fa
     guest.has_failing_postinst = True
     result = guest.patch("3", **NIGHT)
     assert (result.outcome, result.end, guest.version) == ("script_failed", "installation_repaired", "1")
-    assert "The script: dpkg failed." in result.reason
+    assert "Installation before the downgrade: dpkg failed." in result.reason
 
 
 @pytest.fixture
