@@ -1,7 +1,9 @@
 """Jobs that take an image back, on the real engine."""
 
+import json
 import shutil
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -19,6 +21,25 @@ SAVING = Plan(save_packages=True)
 def downgrade(node: Node) -> JobResult:
     plan = replace(PLAN, undo_losses=True, downgrade=Downgrade(packages=[APP], allow_vendor=True))
     return node.patch("exit 1", plan, update=False)
+
+
+def search_step(node: Node, *, restores: bool) -> JobResult:
+    """Run a step as the control plane orders it; one that only restores asks for no snapshot."""
+    packages, restore = ([], [APP]) if restores else ([APP], [])
+    order = Downgrade(packages=packages, restore=restore, allow_vendor=True, is_search_step=True, search_id="s1")
+    plan = Plan(protect="none" if restores else "require-snapshot", rollback="never", downgrade=order)
+    return node.patch("exit 1", plan, update=False)
+
+
+def settings(guest: DockerGuest, container: str) -> dict[str, Any]:
+    (found,) = json.loads(guest.sh(f"docker inspect {container}"))
+    return {
+        "image": found["Config"]["Image"],
+        "environment": sorted(found["Config"]["Env"]),
+        "label": found["Config"]["Labels"]["owner"],
+        "host": {key: found["HostConfig"][key] for key in ("RestartPolicy", "NetworkMode", "CapDrop")},
+        "mounts": {one["Destination"]: (one["Source"], one["RW"]) for one in found["Mounts"]},
+    }
 
 
 def release(guest: DockerGuest, version: str) -> str:
@@ -88,3 +109,58 @@ def test_an_image_that_cannot_read_migrated_data_is_undone_with_nothing_lost(
     assert guest.sh(f"{READY}; cat /opt/shop/data/orders") == "monday"
     assert node.log("shop-app-1") == "2"
     assert report(result).downgraded == []
+
+
+@old_and_new
+def test_a_search_downgrades_and_restores_an_image_without_the_registry_and_keeps_settings_and_data(
+    guest: DockerGuest, node: Node
+) -> None:
+    digests = {"1": release(guest, "1")}
+    guest.registry.push("db:latest", STAYS)
+    own = (
+        "volumes: [/data, './files:/files:ro']",
+        "environment: [KEY=$KEY]",
+        "labels: [owner=ann]",
+        "cap_drop: [MKNOD]",
+    )
+    guest.up("shop", compose(service("app", "", *own), service("db")), "echo KEY=1234 >.env; docker compose up -d")
+    image_of_app = "docker inspect --format '{{.Image}}' shop-app-1"
+    ids, original, database = (
+        {"1": guest.sh(image_of_app)},
+        settings(guest, "shop-app-1"),
+        node.containers()["shop-db-1"],
+    )
+    assert "KEY=1234" in original["environment"]
+    digests["2"] = release(guest, "2")
+    (update,) = report(node.patch(plan=SAVING)).recent_updates
+    ids["2"] = guest.sh(image_of_app)
+    assert (update.source, node.log("shop-app-1")) == (APP, "2")
+    release(guest, "3")
+    for digest in digests.values():
+        withdraw(guest, digest)
+
+    files, protections = [], []
+    for number, (old, new) in enumerate(["21", "12", "21"]):
+        files.append(f"order-{number}")
+        guest.sh(f"docker exec shop-app-1 touch /data/{files[-1]}; docker image prune --force")
+        restores = new == "2"
+        result = search_step(node, restores=restores)
+        assert result.outcome == "ok", result.reason
+
+        assert guest.sh(image_of_app) == ids[new]
+        assert guest.sh(f"docker image inspect --format '{{{{.Id}}}}' {REGISTRY}/app:latest") == ids[new]
+        assert node.log("shop-app-1").split() == [new, *files]
+        assert settings(guest, "shop-app-1") == original
+        containers = node.containers()
+        assert (containers["shop-app-1"][1], containers["shop-db-1"], len(containers)) == ("running", database, 2)
+
+        found = report(result)
+        assert (found.recent_updates, found.downgraded) == (([update], []) if restores else ([], [update]))
+        changes = [(one.service, one.why, one.old_image_id, one.image_id, one.digest) for one in found.images]
+        assert changes == [("app", "", ids[old], ids[new], digests[new])]
+        listed = {one.name: one.image_id for project in found.applications.projects for one in project.services}
+        assert listed["app"] == ids[new]
+        assert (found.watch, found.rolled_back) == (None, None)
+        protections.append(found.protection)
+    assert protections[0].kind == "snapshot"
+    assert protections[2] == protections[0]
