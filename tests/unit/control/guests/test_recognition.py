@@ -200,7 +200,7 @@ def test_restore_beside_the_original_gets_the_word_with_one_warning(home, name, 
     assert home.verdicts() == [verdict]
     assert rule.severity(home.notices()[0]) == "warning"
     text = home.database.read_now(lambda tx: event_text.describe(tx, TEAM, home.notices()[0]))
-    assert "nanny-ops guest include db-restored" in text.lines[0]
+    assert f"nanny-ops guest include {114 if name == 'db' else name}" in text.lines[0]  # two guests are named db
 
 
 @pytest.mark.parametrize(("is_included", "verdicts"), [(False, ["copy"]), (True, ["copy", "gone"])])
