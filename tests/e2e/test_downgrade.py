@@ -149,7 +149,7 @@ def test_a_search_cannot_test_a_spared_service_and_its_commands_work(site: Site)
     result = " ".join(succeed(site, search, exit_code=17).split())
     assert "docker-shop.service kept running the newer version, because a search does not restart" in result
     assert guest.sh("dpkg-query -W libtill-perl").split() == ["libtill-perl", "1.0-2"]
-    assert f"patch downgrade {vmid} libtill-perl" in result
+    assert "run 'nanny-ops patch downgrade web1 libtill-perl'" in result
     by_name = f"patch downgrade {vmid} libtill-perl --probe http://127.0.0.1:8080/buy --yes"
     result = " ".join(succeed(site, by_name, exit_code=13).split())
     assert "not yet in effect Status: docker-shop.service still runs the newer version" in result
