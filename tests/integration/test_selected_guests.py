@@ -129,4 +129,4 @@ def test_vm_whose_guest_agent_never_answers_is_stopped_again_and_named(monkeypat
     night, guest = night_of(VM, Case(is_patched=False), monkeypatch)
     assert guest.started_at is None
     assert night.pending["git"] == []
-    assert "The operating system could not be detected." in str(night)
+    assert "the operating system could not be detected." in str(night)
