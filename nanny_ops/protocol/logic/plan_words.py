@@ -19,7 +19,7 @@ from nanny_ops.protocol.updater import WHY_NOT_UPDATED
 #: Names in one sentence, and sentences about targets that are unprotected or left out.
 MAX_NAMES, MAX_REASONS = 12, 10
 UNPROTECTED = "Cannot be protected"
-DRY_RUN = "It only scans for updates, and installs nothing."
+DRY_RUN = "The run only scans for updates, and installs nothing."
 _LEFT_OUT = {"excluded": "Not selected here; other patches may include it.", "stopped": "Not running."}
 #: What becomes of an update that no canary got, by ``if_untested``.
 _IF_UNTESTED = {
