@@ -40,6 +40,11 @@ class DowngradeRequest:
     #: Test by hand or with a program of your own: the search waits for an answer after each step.
     ask: bool = False
 
+    @property
+    def has_own_test(self) -> bool:
+        """Return whether the admin's answers or probes decide the tests, instead of a reported failure."""
+        return self.ask or bool(self.probes)
+
 
 @dataclass(frozen=True, kw_only=True)
 class SearchQuestion:

@@ -72,7 +72,8 @@ def untested(machine: Machine, progress: Progress) -> ResultRecord:
 
 def not_in_effect(machine: Machine, progress: Progress, services: Sequence[StaleService]) -> ResultRecord:
     """Return the result of a downgrade that waits for the restart of some services."""
-    verify = f"after the restart, {_verify(machine)}" if progress.symptoms else f"then test {machine.name} yourself"
+    step = downgrade_offer.verify_step(machine.named)
+    verify = f"after the restart, {step}" if progress.symptoms else f"then test {machine.name} yourself"
     return result_record.of(
         f"{_done(progress)}; not yet in effect",
         status=downgrade_effect.still_run([one.name for one in services]),
@@ -83,7 +84,7 @@ def not_in_effect(machine: Machine, progress: Progress, services: Sequence[Stale
 
 def unverified(machine: Machine, progress: Progress, check: StoredOrder, unread_probe: str) -> ResultRecord:
     """Return the result after a check that showed neither the failure nor its end."""
-    action = _verify(machine)
+    action = downgrade_offer.verify_step(machine.named)
     if unread_probe:
         why = unread_probe
     elif check.outcome in (*GOOD, Outcome.PARTIAL):
@@ -129,10 +130,6 @@ def not_fixed(machine: Machine, progress: Progress) -> ResultRecord:
 
 def _done(progress: Progress) -> str:
     return f"{facts.sources(progress.downgraded) or 'nothing'} downgraded"
-
-
-def _verify(machine: Machine) -> str:
-    return downgrade_offer.verify_step(machine.named)
 
 
 def _if_in_vain(machine: Machine, progress: Progress) -> str:

@@ -7,7 +7,7 @@ from nanny_ops.protocol import result_record
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.result_record import ResultRecord
-from nanny_ops.protocol.text.plural import counted, first_of
+from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: Packages and targets that a line names.
@@ -50,13 +50,3 @@ def names_of(targets: Sequence[ReportTarget]) -> str:
     """Return the names of some targets, or of the first few with the number of the others."""
     names = [item.name for item in targets]
     return first_of(names, NAMED // 2 if names[IN_A_LINE:] else IN_A_LINE)
-
-
-def package_lines(security: Sequence[str], others: Sequence[str], removed: Sequence[str]) -> list[str]:
-    """Return a line for security updates, one for other updates, without versions, and one for removals."""
-    groups = (
-        ("security update", security),
-        ("other update" if security else "update", [text.partition(" ")[0] for text in others]),
-        ("removed package", removed),
-    )
-    return [f"{counted(len(names), noun)}: {first_of(names, NAMED)}" for noun, names in groups if names]

@@ -8,8 +8,6 @@ from nanny_ops.protocol.patch_report import LATENT, PatchReport, ProbeResult, Se
 
 #: The name of the probe that compares all services with their state before the patch.
 SERVICES = "services"
-#: All that a healthy watch shows: the target may have no service, one that was not asked, or one that failed before.
-NO_NEW_FAULT = "The health check found no new fault"
 _DOWN = ("gone", "failed", "crashing")
 
 

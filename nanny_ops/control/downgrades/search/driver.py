@@ -141,10 +141,6 @@ class _Driver:
             self._succeed(step)
 
     @property
-    def _has_own_test(self) -> bool:
-        return self._run.spec.ask or bool(self._run.spec.probes)
-
-    @property
     def _is_overdue(self) -> bool:
         return self._search.testing_since is None and self._run.now >= self._run.order.created_at + DEADLINE
 
@@ -171,7 +167,8 @@ class _Driver:
         if untested:
             services = list(dict.fromkeys(one.name for source in untested for one in running[source]))
             return Ending(Outcome.UNKNOWN, results.not_in_effect(machine, untested, services), "unknown", cleared)
-        if not self._has_own_test:  # the admin's test may be about another failure than the reported one, or be wrong
+        # The admin's test may be about another failure than the reported one, or be wrong.
+        if not self._run.spec.has_own_test:
             for source in cleared:
                 recent_updates.remember_try(self._run.tx, machine.place, source, self._run.now)
         return Ending(Outcome.UNHEALTHY, results.not_fixed(machine, self._search, cleared), "stays", cleared)
@@ -200,7 +197,7 @@ class _Driver:
     def _remember_test(self) -> None:
         """Store the last clear result of the admin's own test with all updates installed, for the target's story."""
         steps = [one for one in self._search.steps if not one.downgraded and one.result != "unclear"]
-        if self._has_own_test and steps:
+        if self._run.spec.has_own_test and steps:
             failed = FailedTest(search_id=self._run.order.id, at=self._run.now, detail=steps[-1].detail)
             failure_history.record_test(
                 self._run.tx, self._machine.place, failed if steps[-1].result == "fails" else None
@@ -212,7 +209,7 @@ class _Driver:
         progress.cleared = [source for source in progress.waiting if source not in found.downgraded]
         search.faulty = sorted(found.sources)
         faulty = [one for one in progress.guilty if one.source in found.sources]
-        keys = search.ended if self._has_own_test else progress.symptoms
+        keys = search.ended if self._run.spec.has_own_test else progress.symptoms
         if symptoms.DAMAGE in keys:
             guilty, others = (recent_updates.versions_of(*part) for part in (faulty, self._machine.updates))
             failure_history.blame_downgraded(run.tx, place, guilty, others, is_confirmed=True)

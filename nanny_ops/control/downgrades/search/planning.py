@@ -33,7 +33,7 @@ def start(
     """Return the first state of a search among the chosen updates. Raises Conflict."""
     descriptions = failures.reported(tx, machine)
     reported = list(descriptions)
-    if not (reported or request.probes or request.ask):
+    if not (reported or request.has_own_test):
         raise Conflict(
             f"No failure is reported on {machine.name}, so the search needs a test from you. "
             "Add --probe (probes) with a probe that fails, --run with a command, or --ask (ask) to test by hand.",

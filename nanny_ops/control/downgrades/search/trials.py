@@ -82,8 +82,7 @@ class Trials:
     @property
     def _keys(self) -> list[str]:
         """Return the symptoms to check. With the admin's own test, the reported failure is only observed."""
-        spec = self._run.spec
-        return [*self._progress.symptoms, *(self._search.reported[:1] if spec.ask or spec.probes else ())]
+        return [*self._progress.symptoms, *(self._search.reported[:1] if self._run.spec.has_own_test else ())]
 
     def _record(self, result: TestResult, check: StoredOrder | None = None) -> None:
         has_probe_failed = result == "fails" and bool(self._run.spec.probes)

@@ -93,14 +93,6 @@ def release_command(versions: Iterable[Version], *options: str) -> str:
     return shlex.join(["nanny-ops", "hold", "remove", *labels, *options])
 
 
-def how_to_release(versions: Sequence[Version], option: str, target: str) -> str:
-    """Return how to release the versions that an admin has undone; ``option`` is ``--guest`` or ``--host``."""
-    command = release_command(versions[:1], option, target)
-    if len(versions) == 1:
-        return f"To release the hold, run: {command}"
-    return f"Release each hold like this: {command}"
-
-
 def guess(own: FailureHistory) -> str:
     """Return the Cause value of a broken target; empty if the evidence or a clone sets a suspect apart."""
     return cause((source[0] for source in own.guesses), "undecided") if own.is_guessing else ""
