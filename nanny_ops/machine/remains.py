@@ -22,6 +22,7 @@ from typing import Any
 
 PMXCFS = Path("/etc/pve")
 STATE_DIRS = ("/var/lib/nanny-agent-helper/", "/var/lib/nannyagent/")
+SHARED_FOLDER = "priv/nanny-ops-recent-updates"
 PIN_FILE = "/etc/apt/preferences.d/00-nanny-ops-downgrades"
 PING_FILE = "/etc/sysctl.d/60-nanny-ops-ping.conf"
 APT_CACHE = "/var/tmp/nanny-apt-cache"  # noqa: S108  only named here
@@ -52,6 +53,7 @@ PINS = "apt pins, which still block harmful versions but not newer ones:"
 FILES = "Caches and saved packages:"
 IMAGES = "Docker images that were saved for a downgrade:"
 SETTINGS = "Settings from a release upgrade; without them, only root can use ping:"
+RECORD = "The cluster's record of recent updates, which downgrades need; keep it while any node has an agent:"
 UNKNOWN = "The following could not be checked, so more may remain:"
 #: A heading, and one line below it.
 Item = tuple[str, str]
@@ -90,13 +92,16 @@ class Target:
 def describe(node: str, pmxcfs: Path | None, state_dirs: Iterable[Path], removed: Sequence[str] = ()) -> str:
     """Return the list for an admin; empty if nothing remains.
 
-    ``pmxcfs`` is None on a host without Proxmox VE. ``removed`` names the host's caches that the caller removes.
+    ``pmxcfs`` is None on a host without Proxmox VE. ``removed`` names the host's folders that the caller removes, or
+    reports itself.
     """
     items: list[Item] = []
     guests = _read_guests(pmxcfs / "nodes" / node, items) if pmxcfs else []
     items += _snapshots(guests)
     if pmxcfs:
         items += _backups(node, pmxcfs)
+        if str(pmxcfs / SHARED_FOLDER) not in removed:
+            items += _record(pmxcfs / SHARED_FOLDER)
     pins = read_pins(state_dirs, items)
     targets = [Target(), *(guest for guest in guests if guest.can_be_patched())]
     with ThreadPoolExecutor(PARALLEL) as pool:
@@ -108,7 +113,7 @@ def describe(node: str, pmxcfs: Path | None, state_dirs: Iterable[Path], removed
     if not items:
         return ""
     lines = [f"nanny-ops leaves the following behind. To remove an item, run its command as root on {node}."]
-    for heading in (SNAPSHOTS, BACKUPS, PINS, FILES, IMAGES, SETTINGS, UNKNOWN):
+    for heading in (SNAPSHOTS, BACKUPS, PINS, FILES, IMAGES, SETTINGS, RECORD, UNKNOWN):
         if below := [f"  {_printable(line)}" for title, line in items if title == heading]:
             lines += [heading, *below]
     return "\n".join(lines)
@@ -162,6 +167,17 @@ def _backups(node: str, pmxcfs: Path) -> Iterator[Item]:
             if is_ours and not (storage.get("shared") and str(backup.get("vmid")) in elsewhere):
                 volume = shlex.quote(f"{path}/{backup['volid']}")
                 yield BACKUPS, f"pvesh set {volume} --protected 0 && pvesh delete {volume}"
+
+
+def _record(folder: Path) -> Iterator[Item]:
+    try:
+        folder.stat()
+    except FileNotFoundError:
+        return
+    except OSError as error:
+        yield UNKNOWN, f"{folder} cannot be read: {error.strerror}."
+    else:
+        yield RECORD, Target().command("rm", "-rf", str(folder))
 
 
 def read_pins(state_dirs: Iterable[Path], problems: list[Item]) -> dict[str, str]:

@@ -25,8 +25,7 @@ PROGRAMS = {
     "dpkg-query": "cat package 2>/dev/null",
     "dpkg": "[ ! -e locked ] || { echo 'dpkg: error: locked by another process' >&2; exit 2; }; rm package",
     "systemctl": "[ $1 != list-units ] || { cat job 2>/dev/null; exit 0; }; echo inactive; exit 3",
-    "pvesh": """[ $2 = /access/users ] || { echo []; exit; }
-[ -z "$(ls ../tokens)" ] && echo '[{"userid": "root@pam"}]' || echo '[{"userid": "nanny-look@pve"}]'""",
+    "pvesh": "echo []",
     "docker": "",
 }
 ACCESS = """---
@@ -135,15 +134,22 @@ def test_nodes_leave_one_by_one_and_the_control_plane_stays(site: Site) -> None:
     before = site.api_tokens()
     said = site.run("--limit", "pve1")
     assert site.active() == site.tokens() == site.having("package") == site.having(IDENTITY) == ["pve2"]
-    assert site.having(SHARED)
     assert "-e control_plane_state=purged" in said
     assert "nanny-ops agent revoke" not in said
 
     site.run()
-    assert site.active() == site.tokens() == site.having("package") == site.having(SHARED) == []
+    assert site.active() == site.tokens() == site.having("package") == []
     assert (site.home / DATA).exists()
     assert (site.home / "nanny-ops-token.json").exists()
     assert site.api_tokens() == before
+
+
+def test_the_record_of_recent_updates_stays_for_an_agent_without_a_token(site: Site) -> None:
+    (site.home / "tokens/pve2").unlink()
+    said = site.run("--limit", "pve1")
+    assert (site.tokens(), site.having("package")) == ([], ["pve2"])
+    assert (site.home / "pve2" / SHARED / "101").exists()
+    assert f"rm -rf /proc/self/cwd/{SHARED}" in said
 
 
 def test_check_mode_and_a_missing_password_change_nothing(site: Site) -> None:
@@ -193,7 +199,7 @@ def test_agents_are_removed_when_the_control_plane_is_gone(site: Site, how: str)
 
 def test_site_removes_the_control_plane_after_the_agents(site: Site) -> None:
     site.run(*PURGE_ALL, playbook="nanny.ops.site")
-    assert site.active() == site.tokens() == site.having("package") == site.having(SHARED) == []
+    assert site.active() == site.tokens() == site.having("package") == []
     assert not (site.home / DATA).exists()
     assert not re.search(r"changed=[1-9]", site.run(*PURGE_ALL, playbook="nanny.ops.site"))
 

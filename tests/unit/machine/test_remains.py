@@ -72,6 +72,7 @@ def listed(node: Path, heading: str) -> list[str]:
 
 def test_the_names_are_those_that_the_jobs_use() -> None:
     assert (remains.PIN_FILE, remains.STATE_DIRS) == (pins.PIN_FILE, record_file.STATE_DIRS)
+    assert remains.SHARED_FOLDER == record_file.SHARED_FOLDER
     assert {installed.SAVED_PACKAGES, download.PLACE} < set(remains.CACHES)
     scripts = assembled("apt.sh").decode() + (ROOT / "nanny_ops/machine/procedure/updaters/launch.sh").read_text()
     scripts += "".join(file.read_text() for file in (ROOT / "nanny_ops/patch_scripts").glob("apt_release*.sh"))
@@ -106,6 +107,16 @@ def test_the_commands_remove_the_files_in_a_guest(node: Path) -> None:
     subprocess.run(["sh", "-ec", "\n".join(commands)], check=True, timeout=TIME_LIMIT)
     assert [path.name for path in inside.iterdir()] == ["data"]
     assert remains.describe("pve1", node / "pve", [node / "state"]) == ""
+
+
+def test_the_record_of_recent_updates_is_listed_unless_the_caller_removes_it(node: Path) -> None:
+    record = node / "pve" / record_file.SHARED_FOLDER
+    record.mkdir(parents=True)
+    assert listed(node, remains.RECORD) == [f"rm -rf {record}"]
+    assert remains.describe("pve1", node / "pve", [], [str(record)]) == ""
+    shutil.rmtree(record.parent)
+    record.parent.touch()
+    assert listed(node, remains.UNKNOWN) == [f"{record} cannot be read: Not a directory."]
 
 
 def test_a_vm_is_read_through_its_guest_agent(node: Path) -> None:

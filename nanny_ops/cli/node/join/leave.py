@@ -108,10 +108,8 @@ class Removal:
         """Note the snapshots, backups, pins and files that remain."""
         pmxcfs = self.settings.pmxcfs_root if self.found else None
         state_dirs = [*map(Path, STATE_DIRS), self.settings.state_dir]
-        self.notes[:0] = [
-            remains.describe(self.name, pmxcfs, state_dirs, [str(APT_CACHE)]),
-            uninstall.describe_pin(NODE),
-        ]
+        planned = [str(APT_CACHE), str(self.settings.pmxcfs_root / SHARED_FOLDER)]
+        self.notes[:0] = [remains.describe(self.name, pmxcfs, state_dirs, planned), uninstall.describe_pin(NODE)]
 
     def report(self) -> None:
         """Print the notes."""
@@ -161,7 +159,8 @@ class Removal:
     def _plan_shared_folder(self, found: Cluster) -> Iterator[Step]:
         """Yield the step that removes the cluster's record of recent updates, if no other node can have an agent.
 
-        The absence of tokens does not prove that: an agent may have a token of any user, or none.
+        The absence of tokens does not prove that: an agent may have a token of any user, or none. The playbooks do not
+        ask the other nodes, so they always keep the record.
         """
         pmxcfs = self.settings.pmxcfs_root
         folder = pmxcfs / SHARED_FOLDER

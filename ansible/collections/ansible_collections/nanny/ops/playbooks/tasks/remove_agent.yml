@@ -20,37 +20,10 @@
     name: nanny.ops.agent
     tasks_from: stop
 
-- name: Remove the access to Proxmox VE
+- name: Remove the Proxmox VE tokens, users and roles
+  ansible.builtin.include_role:
+    name: nanny.ops.proxmox_access
   when: site_removes_access
-  block:
-    - name: Remove tokens, users and roles
-      ansible.builtin.include_role:
-        name: nanny.ops.proxmox_access
-
-    - name: Check for the cluster's records of recent updates
-      ansible.builtin.stat:
-        path: /etc/pve/priv/nanny-ops-recent-updates
-      register: site_shared
-
-    - name: List the users that remain
-      ansible.builtin.command:
-        argv: [pvesh, get, /access/users, --output-format, json]
-      register: site_users
-      changed_when: false # read-only
-      check_mode: false
-      when: site_shared.stat.exists
-
-    # A user is removed with its last token, so a user that remains serves another node.
-    - name: Remove the records of recent updates with the last agent # noqa: command-instead-of-module
-      ansible.builtin.command:
-        argv: [rm, -rf, --, "{{ site_shared.stat.path }}"] # unlike the module file, it lets nodes do this at once
-        removes: "{{ site_shared.stat.path }}"
-      when:
-        - site_shared.stat.exists
-        - users | select('match', 'nanny') | list == []
-        - proxmox_access_look_user | default('') not in users
-      vars:
-        users: "{{ site_users.stdout | from_json | map(attribute='userid') | list }}"
 
 - name: Remove the agent
   ansible.builtin.include_role:
