@@ -4,6 +4,7 @@ An unhealthy machine has the record of its story. An admin's rollback comes from
 records come from the machine's item in the run report.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal, get_args
@@ -11,8 +12,9 @@ from typing import Literal, get_args
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
-from nanny_ops.control.guest_state import entries, undone_fixes
-from nanny_ops.control.guest_state.attempt import Mark
+from nanny_ops.control.guest_state import discarded, entries, undone_fixes
+from nanny_ops.control.guest_state.attempt import Attempt, Mark
+from nanny_ops.control.guest_state.discarded import Loss
 from nanny_ops.control.guest_state.entries import Told
 from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.guest_state.store import Machine
@@ -25,7 +27,7 @@ from nanny_ops.control.reports import wording
 from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.held_back import HOLDS
 from nanny_ops.control.reports.target_item import verdict_of
-from nanny_ops.protocol import record_text, result_record
+from nanny_ops.protocol import data_loss, record_text, result_record
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
@@ -34,6 +36,7 @@ from nanny_ops.protocol.verdict import DOWN
 
 #: ``warn``: it works, and there is something to do or to check. ``ok``: there is nothing to do.
 Tone = Literal["bad", "warn", "ok"]
+_EARLIER_LOSS = "rolled back after an earlier patch"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -93,6 +96,7 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
             found[key] = _of_search(machine, today, today.story, search, found.get(key))
         elif today.needs_attention:
             found[key] = _of_story(machine, today, today.story, found.get(key))
+    found |= {key: _with_losses(found.get(key), losses) for key, losses in discarded.find(tx, history, now).items()}
     excluded = left_alone.excluded(tx, person.teams, now)
     return {key: state for key, state in found.items() if state.condition.has_fault or key not in excluded}
 
@@ -124,7 +128,7 @@ def _of_entry(told: Told) -> State:
         record = record.replacing(status="stopped")
     fixes = [text.partition(" ")[0] for text in entry.target.security] if is_undone else []
     # A warning that each night repeats is no news; a failure is.
-    event = f"{attempt.order_id or attempt.parent_id} {attempt.mark}" if attempt.mark.is_trouble or entry.end else ""
+    event = _event(attempt) if attempt.mark.is_trouble or entry.end else ""
     warnings = [f"{reason.code} {' '.join(reason.names)}" for reason in verdict.reasons]
     return State(
         machine=attempt.machine,
@@ -137,6 +141,30 @@ def _of_entry(told: Told) -> State:
         parent_id=attempt.parent_id,
         fixes=frozenset(entry.end.fixes if entry.end else fixes),
     )
+
+
+def _event(attempt: Attempt) -> str:
+    return f"{attempt.order_id or attempt.parent_id} {attempt.mark}"
+
+
+def _with_losses(state: State | None, losses: Sequence[Loss]) -> State:
+    """Return the item of a machine with the data that recent rollbacks discarded, also after further patches."""
+    if state is None:
+        last = losses[-1].attempt
+        state = State(
+            machine=last.machine,
+            tone="ok",
+            title=f"{last.machine.name}: {_EARLIER_LOSS}",
+            record=result_record.of(_EARLIER_LOSS),
+            path=f"/console/orders/{last.order_id}",
+            at=last.at,
+            causes=frozenset(),
+        )
+    values = [value for loss in losses if _event(loss.attempt) not in state.causes for value in loss.values]
+    record = result_record.merged(result_record.of(data_loss=values), state.record)
+    if values and not state.record.values("action"):
+        record = data_loss.with_action(record)
+    return replace(state, record=record, causes=state.causes | {_event(loss.attempt) for loss in losses})
 
 
 def _of_undone(undone: UndoneFixes) -> State:

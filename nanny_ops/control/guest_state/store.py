@@ -1,6 +1,7 @@
 """Patches, rollouts and runs as far as they say how a night has ended, and the marks "seen"."""
 
-from collections.abc import Collection
+from collections import defaultdict
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
@@ -217,6 +218,32 @@ def target_states(tx: Tx, rollout_id: str, some: Collection[Machine]) -> dict[tu
         rollout_targets.c.operation_id == rollout_id, rollout_targets.c.target.in_({one.target for one in some})
     )
     return {(scope, target): state for scope, target, state in tx.connection.execute(query)}
+
+
+def target_verdicts(tx: Tx, wanted: Sequence[tuple[str, Machine]]) -> dict[tuple[str, ...], dict[str, Any] | None]:
+    """Return the verdicts of some machines in some rollouts, by the id of the rollout and the place."""
+    query = select(*rollout_targets.c["operation_id", "scope", "target", "verdict"])
+    by_rollout = defaultdict[str, list[str]](list)
+    for rollout_id, machine in wanted:
+        by_rollout[rollout_id].append(machine.target)
+    return {
+        (row.operation_id, row.scope, row.target): row.verdict
+        for rollout_id, targets in by_rollout.items()
+        for some in chunks(targets)
+        for row in tx.connection.execute(
+            query.where(rollout_targets.c.operation_id == rollout_id, rollout_targets.c.target.in_(some))
+        )
+    }
+
+
+def order_verdicts(tx: Tx, ids: Collection[str]) -> dict[str, dict[str, Any] | None]:
+    """Return the verdicts of some patches by their ids."""
+    query = select(*operations.c["id", "verdict"])
+    return {
+        row.id: row.verdict
+        for some in chunks(sorted(ids))
+        for row in tx.connection.execute(query.where(operations.c.id.in_(some)))
+    }
 
 
 def runs_since(tx: Tx, teams: Collection[str], since: datetime) -> list[Run]:

@@ -1,12 +1,13 @@
 """The overview after a rollback."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.db.tables.proxmox import guests
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.support.overview import overview_of
 
 
 @pytest.fixture
@@ -34,3 +35,43 @@ def test_discarded_data_has_its_own_card_when_the_guest_needs_no_repair(
     sim.run(6 * 3600)
     assert "were discarded" in section(console, "data-loss")
     assert "were discarded" not in section(console, "handled") + section(console, "attention")
+
+
+def patch_again(sim: PackagedFleet) -> None:
+    sim.publish("libssl")
+    sim.order("shop")
+    assert sim.guests["shop"].has["libssl"] == sim.newest["libssl"]
+
+
+def losses(sim: PackagedFleet) -> list[str]:
+    return [value for state in overview_of(sim).states for value in state.record.values("data_loss")]
+
+
+def test_discarded_data_is_shown_for_seven_days_despite_later_patches(sim: PackagedFleet, console: TestClient) -> None:
+    began = sim.now
+    sim.schedule(searches=True)
+    sim.check()
+    sim.run(6 * 3600)
+    lost = losses(sim)
+    sim.publish("cart")
+    patch_again(sim)
+    assert losses(sim) == lost
+    assert "were discarded" in section(console, "data-loss")
+    sim.now = began + timedelta(days=7)
+    assert losses(sim) == lost
+    sim.now += timedelta(hours=6)
+    assert losses(sim) == []
+
+
+@pytest.mark.parametrize("is_seen_first", [True, False])
+def test_the_data_loss_of_a_single_patch_stays_until_it_is_marked_as_seen(
+    sim: PackagedFleet, fleet: TestClient, is_seen_first: bool
+) -> None:
+    sim.order("shop")
+    (lost,) = losses(sim)
+    if not is_seen_first:
+        patch_again(sim)
+        assert losses(sim) == [lost]
+    fleet.put("/api/overview/seen/shop").raise_for_status()
+    patch_again(sim)
+    assert losses(sim) == []

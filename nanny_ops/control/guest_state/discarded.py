@@ -1,0 +1,36 @@
+"""The changes that recent rollbacks have discarded. No later patch brings them back, so none ends their notice."""
+
+from collections import defaultdict
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guest_state import store
+from nanny_ops.control.guest_state.attempt import Attempt
+from nanny_ops.control.guest_state.history import History
+from nanny_ops.control.patching import verdict as patch_verdict
+
+#: Long enough for an admin who opens the overview once a week.
+SHOWN_FOR = timedelta(days=7)
+
+
+class Loss(NamedTuple):
+    """An attempt with its values of Data loss."""
+
+    attempt: Attempt
+    values: list[str]
+
+
+def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
+    """Return the losses by the id of their machine, oldest first. Without a recent failure, nothing is read."""
+    since = now - SHOWN_FOR
+    recent = {one.order_id: one for one in history.troubles if one.order_id and one.at >= since}
+    of_targets = store.target_verdicts(tx, [(one.parent_id, one.machine) for one in recent.values() if one.parent_id])
+    of_orders = store.order_verdicts(tx, recent)
+    found = defaultdict[str, list[Loss]](list)
+    for one in recent.values():
+        # That of a rollout also has the test installations, and a rollback after the reboot.
+        stored = of_targets.get((one.parent_id, *one.machine.place)) or of_orders.get(one.order_id)
+        if stored and (values := patch_verdict.read(stored).discarded()):
+            found[one.machine.id].append(Loss(one, values))
+    return found
