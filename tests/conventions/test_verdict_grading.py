@@ -14,7 +14,7 @@ from benchmarks._verdicts.scenario import SELF_HOSTED_SETS, Scenario, load, load
 from benchmarks._verdicts.server_image import GROUPS
 from benchmarks._verdicts.sweep import differences, listed
 from benchmarks._verdicts.trial import Search, Trial, saved_trials
-from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.protocol import held_text
 from nanny_ops.protocol.verdict import Breakage
 from tests.support.golden_message import MESSAGES
 from tests.support.tree import ROOT
@@ -125,7 +125,7 @@ def test_the_outlook_of_a_story_names_the_holds() -> None:
 
 
 def test_the_words_of_the_product_for_a_cause_are_read_as_blame() -> None:
-    assert blamed.updates(held_versions.cause([("app", "1.1")], "guest")) == {"app"}
+    assert blamed.updates(held_text.cause([("app", "1.1")], "guest")) == {"app"}
     assert blamed.updates(Breakage(package="app", version="1.1", why="named").suspect) == {"app"}
 
 

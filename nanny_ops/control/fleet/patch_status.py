@@ -40,7 +40,6 @@ MAX_ROWS = 100_000
 NAMED = 10
 NONE_PENDING = Pending(0, 0, 0)
 AnyGuest = proxmox_store.Guest | selection_store.GuestSummary | selection_store.ListedGuest
-#: As released: programs may compare it.
 NEVER = "No update check has run yet."
 REVOKED = "The agent that checked it last, on {}, was revoked; start a dry run with another one."
 SILENT = "The agent that checked it last, on {}, is not responding."

@@ -32,8 +32,6 @@ Request = TypeVar("Request")
 Result = TypeVar("Result")
 Response = TypeVar("Response")
 Verb = Literal["create", "cancel", "end"]
-#: Types that JSON also has.
-PLAIN = frozenset({str, int, float, bool, type(None)})
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -45,7 +45,6 @@ LEGACY_READER, LEGACY_WORKER = "nanny-look@pve", "nanny-job@pve"
 LEGACY_USER = {READER: LEGACY_READER, WORKER: LEGACY_WORKER}
 LEGACY_ROLE = {READER: "NannyLook", WORKER: "NannyJob"}
 ROLE_SUFFIXES = ("", "Updates", "Clones", "Audit")
-USERS = (READER, WORKER, LEGACY_READER, LEGACY_WORKER)
 #: The roles of nanny-ops, and the user for which each was made.
 OWN_ROLES = {
     FORMER_ROLE: READER,

@@ -9,9 +9,8 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import held_text
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.search import HeldVersion
-from nanny_ops.protocol.text import phrases
 
-describe, cause, causes, until = held_text.describe, held_text.cause, held_text.causes, held_text.until
+describe = held_text.describe
 #: What a working target gets while versions are held.
 OTHERS_CONTINUE = "later patches install all other updates"
 
@@ -66,11 +65,6 @@ def undone(versions: Sequence[Version], downgraded: Collection[Version]) -> list
     return [f"{describe(some)} ({way} by an admin)" for way, some in ways.items() if some]
 
 
-def undone_by_admin(versions: Sequence[Version], downgraded: Collection[Version]) -> str:
-    """Return :func:`undone` as one text."""
-    return "; ".join(undone(versions, downgraded)) + "."
-
-
 def with_proofs(own: FailureHistory, versions: Iterable[Version]) -> list[HeldVersion]:
     """Return held versions with the evidence against each."""
     return [HeldVersion(name=version[0], version=version[1], proof=own.proof_of(version)) for version in versions]
@@ -82,11 +76,6 @@ def held(own: FailureHistory, versions: Collection[Version]) -> list[str]:
     return held_text.held([one for one in versions if one not in candidates], candidates)
 
 
-def outlook(own: FailureHistory) -> str:
-    """Return what a working target gets while versions are held."""
-    return phrases.sentence(OTHERS_CONTINUE) if own.held else ""
-
-
 def release_command(versions: Iterable[Version], *options: str) -> str:
     """Return the command that releases these versions; a package alone would mean a user's hold of it."""
     labels = [f"{name} {short(number)}" for name, number in versions]
@@ -95,7 +84,7 @@ def release_command(versions: Iterable[Version], *options: str) -> str:
 
 def guess(own: FailureHistory) -> str:
     """Return the Cause value of a broken target; empty if the evidence or a clone sets a suspect apart."""
-    return cause((source[0] for source in own.guesses), "undecided") if own.is_guessing else ""
+    return held_text.cause((source[0] for source in own.guesses), "undecided") if own.is_guessing else ""
 
 
 def _names(histories: Iterable[FailureHistory]) -> str:
