@@ -21,6 +21,8 @@ from nanny_ops.protocol.verdict import DOWN
 
 def advance(run: ParentOrder) -> None:
     """Read the result of the last child order, and then place the next child or end."""
+    if run.child is not None and run.progress.step == "downgrade":  # first, since the target may be gone by now
+        run.progress.has_changed |= patch_verdict.of(run.child).changed is not False
     try:
         if (machine := run.read_machine()) is None:
             _stop(run, Outcome.TARGET_LOST, parent_order.AGENT_LEFT)
@@ -56,7 +58,7 @@ class _Course:
         progress, verdict = self._progress, patch_verdict.of(patch)
         report = restored(patch_store.report_of(self._tx, patch.id) or {})
         progress.on_trial = [] if report.rolled_back else report.downgraded
-        progress.has_changed |= bool(progress.on_trial) or verdict.changed is not False
+        progress.has_changed |= bool(progress.on_trial)
         progress.needs_reboot, progress.restarted = bool(report.reboot_required), report.restarted
         progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
         if progress.on_trial:

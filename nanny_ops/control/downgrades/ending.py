@@ -42,7 +42,9 @@ def cancelled(progress: Progress) -> ResultRecord:
 
 def stopped(progress: Progress, why: str) -> ResultRecord:
     """Return the result of a downgrade whose next task could not be started."""
-    headline = f"{_done(progress)}; fix not verified" if progress.downgraded else "downgrade could not be started"
+    if progress.downgraded:
+        return result_record.of(f"{_done(progress)}; fix not verified", failure=why)
+    headline = "downgrade ended; result not verified" if progress.has_changed else "downgrade could not be started"
     return result_record.of(headline, failure=why)
 
 

@@ -20,6 +20,7 @@ from nanny_ops.control.patching.failure import held_suspects
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import stamp
+from tests.support.console_site import Reporter
 from tests.unit.control.downgrades import site
 from tests.unit.control.downgrades.site import Node
 
@@ -244,6 +245,26 @@ def test_a_guess_about_a_broken_guest_is_offered_as_a_search(node: Node, monkeyp
     text = " ".join(messages(node, "patch.ended")[0].lines)
     assert "not found yet; candidates: nginx 2, libssl3 2" in text
     assert text.count("Cause:") == 1
+
+
+@pytest.mark.parametrize(
+    ("declined", "outcome", "headline"),
+    [("", "partial", "downgrade ended; result not verified"), ("nginx", "refused", "downgrade could not be started")],
+)
+def test_a_downgrade_that_loses_its_guest_says_whether_packages_changed(
+    node: Node, declined: str, outcome: str, headline: str
+) -> None:
+    node.monday("nginx")
+    node.declined = declined
+    key = node.place("nginx").json()["id"]
+    (record,) = node.advance()
+    node.begin(record)
+    Reporter(node.http).finish(record["id"], claim="c", **node.result(record))
+    node.write(lambda tx: tx.connection.execute(update(guests).values(gone_at=node.now)))
+    node.advance()
+    run = node.http.get(f"/api/downgrades/{key}").json()
+    assert (run["outcome"], run["changed"], run["record"]["headline"]) == (outcome, not declined, headline)
+    assert ("no package was changed" in run["reason"]) == bool(declined)
 
 
 @pytest.mark.parametrize(("outcome", "is_said"), [(Outcome.CANCELLED, True), (Outcome.ROLLED_BACK, False)])
