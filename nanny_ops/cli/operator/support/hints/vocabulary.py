@@ -118,7 +118,7 @@ NO_COMMAND = {
         ("uninstall", "deinstall"),
         "\nTo remove the agent from a node, run there: 'nanny-agent leave'"
         "\nTo uninstall everything, run 'nanny-agent leave --cluster' on a node, and then destroy the control plane's "
-        "container. See 'Remove a node, or everything' in docs/install.md.",
+        "container. See 'Uninstall' in docs/install.md.",
     ),
 }
 #: By noun and verb: what to do for a verb that the noun lacks, where no word leads there.
