@@ -12,7 +12,7 @@ short_description: Hold packages at their installed versions, or release them
 version_added: 0.1.0
 description:
   - While a hold is active, every new patch skips the package, and lists it in the result.
-  - Patches that were requested earlier are not affected.
+  - Patches that have not started yet skip the package too. Running patches are not affected.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:

@@ -184,7 +184,7 @@ changes:
   returned: success
   type: list
   elements: str
-  sample: ["take Sys.Modify from the role NannyLook"]
+  sample: ["remove Sys.Modify from the role NannyLook"]
 former:
   description: The changes that O(state=retired) will make, because the node's former token is no longer needed.
   returned: success
