@@ -34,7 +34,6 @@ class Backup:
     """A successful backup with its actual mode and its archive."""
 
     guest: Guest
-    asked: Mode
     mode: str
     archive: str
     frozen: bool
@@ -125,7 +124,7 @@ def read_log(guest: Guest, requested: Mode, lines: list[str], warnings: int = 0)
     text = "\n".join(lines)
     modes, archive = _MODE.findall(text), _ARCHIVE.search(text)
     mode = modes[-1] if modes else requested
-    return Backup(guest, requested, mode, archive[1] if archive else "", _FROZEN in text, warnings)
+    return Backup(guest, mode, archive[1] if archive else "", _FROZEN in text, warnings)
 
 
 def _watch(api: Api, upid: Upid, guest: Guest) -> None:

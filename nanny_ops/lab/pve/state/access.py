@@ -142,11 +142,6 @@ class Caller:
         return self.who.partition("!")[0]
 
     @property
-    def token_name(self) -> str:
-        """Return the token's name, empty for a user."""
-        return self.who.partition("!")[2]
-
-    @property
     def is_root(self) -> bool:
         """Return whether it is root@pam itself; its tokens are not."""
         return self.who == ROOT

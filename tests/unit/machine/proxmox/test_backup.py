@@ -26,7 +26,7 @@ def test_dump_returns_the_archive_path() -> None:
 @pytest.mark.rows("PVE-33")
 def test_fallback_to_suspend_mode_is_detected_from_the_log() -> None:
     made = backup.dump(api(FALLBACK, WEB), WEB, "local", may_freeze=True, pace=Time().pace)
-    assert (made.asked, made.mode, made.frozen) == ("snapshot", "suspend", True)
+    assert (made.mode, made.frozen) == ("suspend", True)
 
 
 @pytest.mark.rows("PVE-33")
