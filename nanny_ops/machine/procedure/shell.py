@@ -17,7 +17,7 @@ _LOG_FILES = ("docker", "logs/places", "logs/log_files")
 #: The files whose functions a script needs. One of awk becomes a variable with its name.
 _PARTS = {
     "../regressions/how_ended": ("docker",),
-    "../regressions/own_files": ("docker", "file_owners", "init/managers"),
+    "../regressions/own_files": ("docker", "file_owners", "init/managers", "unread"),
     "containers": ("docker",),
     "http_code": ("docker",),
     "listeners": ("docker", "sites"),
@@ -35,7 +35,7 @@ _PARTS = {
     "next_start": ("config_tests", *_LOG_FILES, "needs"),
     "runtimes": ("needs",),
     "owners": ("file_owners", "init/managers"),
-    "uses": ("file_owners", "init/managers"),
+    "uses": ("file_owners", "init/managers", "unread"),
     "plugins": ("own_program",),
     "signs": (*_LOG_FILES, "logs/vocabulary.awk", "logs/stamps.awk", "logs/permanent_errors", "logs/repeats"),
 }

@@ -49,7 +49,7 @@ def _to_restart(context: JobContext, entries: Sequence[Entry]) -> list[str]:
     found = [name for name in failed if name in ran_before]
     query = uses.query(packages, *[*failed, *running][:MAX_SERVICES])
     (answer,) = target_query.run_queries(context.target, [query])
-    if (answer.code != 0 or not answer.complete) and _UNREAD not in context.notes:
+    if not uses.is_complete(answer) and _UNREAD not in context.notes:
         context.notes.append(_UNREAD)
     for use in uses.read(answer):
         has_loaded_it = use.user in running and use.why != "called"

@@ -2,22 +2,25 @@
 # Print the end of a log before a patch, a line "--", and what the log has gained since.
 # Arguments: "unit" or "container", its name, and the time of the patch; or "file", a path, and its size then.
 # For a unit or a file, a later time or size may follow; what the log has gained before that is left out.
-# The first line is "-- unread" if the log of a unit could not be read completely.
+# The first line is "-- unread" if the log of a unit or container could not be read completely.
 export LC_ALL=C
-if [ "$1" = unit ]; then
-    case $2 in user@*/*) reader=log_of_user_unit ;; *) reader=log_of ;; esac
-    earlier=$($reader "$2" --until "$3" 100) || is_unread=true
-    later=$($reader "$2" --since "${4:-$3}" 60) || is_unread=true
+print_both() {
     [ -z "${is_unread:-}" ] || echo '-- unread'
     [ -z "$earlier" ] || printf '%s\n' "$earlier" | tail -c 8000
     printf '\n--\n'
     [ -z "$later" ] || printf '%s\n' "$later" | cut -c 1-600 | tail -c 8000
+}
+if [ "$1" = unit ]; then
+    case $2 in user@*/*) reader=log_of_user_unit ;; *) reader=log_of ;; esac
+    earlier=$($reader "$2" --until "$3" 100) || is_unread=true
+    later=$($reader "$2" --since "${4:-$3}" 60) || is_unread=true
+    print_both
 elif [ "$1" = container ]; then
     export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
-    # A container that was recreated has no earlier lines.
-    docker logs --tail 200 --until "$3" "${2#*:}" 2>&1 | tail -c 8000
-    printf '\n--\n'
-    docker logs --tail 60 --since "$3" "${2#*:}" 2>&1 | cut -c 1-600 | tail -c 8000
+    # A container that was recreated has no earlier lines. After a failure, Docker's own error would pass for the container's.
+    earlier=$(docker logs --tail 200 --until "$3" "${2#*:}" 2>&1) || is_unread=true earlier=''
+    later=$(docker logs --tail 60 --since "$3" "${2#*:}" 2>&1) || is_unread=true later=''
+    print_both
 else
     size=$3 start=${4:-$3}
     # A log that is shorter than it was has been rotated.

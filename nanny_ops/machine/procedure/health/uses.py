@@ -55,6 +55,11 @@ def read(answer: QueryResult) -> list[Use]:
     return sorted(found, key=lambda use: (_WAYS.index(use.why), use.dependents))
 
 
+def is_complete(answer: QueryResult) -> bool:
+    """Return whether the script has read all that it looks at; the uses of an incomplete answer are still true."""
+    return answer.code == 0 and answer.complete and "unread" not in answer.output.splitlines()
+
+
 def own_paths(answer: QueryResult, users: Collection[str]) -> list[str]:
     """Return the scripts, units and folders of some services that lie outside the distribution's folders."""
     rows = (row.split(" ") for row in answer.output.splitlines())

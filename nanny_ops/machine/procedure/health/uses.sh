@@ -1,9 +1,9 @@
 # shellcheck shell=sh disable=SC2086,SC2016,SC2013,SC2046,SC2012
 # Print the packages that services and jobs use, also while they do not run. It reads files, and runs none of them.
 # A row has the user, a reason, the package, and the number of packages that depend on it; or "job" and a user;
-# or "own", a user, and a file or folder of it that lies outside those of the distribution.
+# or "own", a user, and a file or folder of it that lies outside those of the distribution; or "unread" if some may be missing.
 # Arguments: packages with commas between them, and then --all, or names of services and NAME=PATH for a program of a job.
-# With dpkg, only those packages are printed, or all for "*". Follows file_owners.sh and patch_scripts/loaded_code.sh.
+# With dpkg, only those packages are printed, or all for "*". Follows file_owners.sh, unread.sh and patch_scripts/loaded_code.sh.
 # To the loaded code, which decides on restarts, it adds all else that can do harm: called programs, web roots, dependencies.
 export LC_ALL=C
 cd / || exit
@@ -45,7 +45,7 @@ sources() {
 with_loaded_code() {
     rows=$(cat)
     printf '%s\n' "$rows" | awk '$2 != "source"'
-    printf '%s\n' "$rows" | awk '$2 == "source" && !seen[$0]++ { print $1 "\t" $3 }' | loaded_code 30 |
+    printf '%s\n' "$rows" | awk '$2 == "source" && !seen[$0]++ { print $1 "\t" $3 }' | { loaded_code 30 || unread; } |
         awk -F '\t' '$2 != "script" && !seen[$1, $2, $3]++ { print $1, ($2 == "module" ? "module" : "dependency"), $3 }'
 }
 application() { # folder
@@ -53,7 +53,7 @@ application() { # folder
     case $followed in *" $1/ "*) return 0 ;; esac
     followed="$followed$1/ "
     emit module "$1"
-    sources $(timeout 2 find "$1/" -xdev -maxdepth 3 \( -name node_modules -o -name vendor -o -name '.?*' \) -prune -o -type f -print |
+    sources $(within 2 find "$1/" -xdev -maxdepth 3 \( -name node_modules -o -name vendor -o -name '.?*' \) -prune -o -type f -print |
         head -n 3000 | grep -E '^[A-Za-z0-9_./+@-]+\.(py|php|pl|pm|cgi|rb|js)$' | head -n 60)
 }
 # Print a program, and what a script calls or imports. Being recursive, it keeps its state in its arguments.

@@ -77,12 +77,13 @@ def gather(
     how_ended = CRASHED if _has_crashed(symptom, look, files) else NOT_STARTED if has_not_started else ""
     # A unit also has the files of other packages, such as the program of an ExecStartPre.
     is_own_program = service.startswith(CONTAINER) or any(changes.bare(one.name) in files.owners for one in own)
+    # What could not be read may show another cause, such as an edit, another package or a full disk.
+    has_gaps = files.lacks_edits or found.lacks_log or used.lacks_uses or not changed.versions
     regression = replace(
         regression,
         how_ended=how_ended if is_own_program else "",
         later_changes=sorted(later, key=lambda one: one.at)[:MAX_CHANGES],
-        # What could not be read may show another cause, such as an edit or a full disk.
-        other_cause=NO_EVIDENCE if files.lacks_edits or found.lacks_log else regression.other_cause,
+        other_cause=NO_EVIDENCE if has_gaps else regression.other_cause,
     )
     return _with_cause(period, bounded(regression))
 

@@ -24,7 +24,7 @@ class OwnFiles:
 
     #: When each file of the service was written, by path.
     edited: dict[str, int] = field(default_factory=dict)
-    #: Whether the search for edits has run out of time. In a large folder it always does, so no symptom waits for it.
+    #: Whether the search for edits has failed. In a large folder it always times out, so no symptom waits for it.
     lacks_edits: bool = False
     #: The packages that own the service's program.
     owners: list[str] = field(default_factory=list)

@@ -1,15 +1,12 @@
 # shellcheck shell=sh disable=SC2086,SC2016
 # Print the edited files of a service and the package of its program; own_files.py reads the rows. It reads no file's content.
 # Arguments: a time, then own=PATH (a script, unit or folder of the service), unit=NAME and container=NAME.
-# Follows health/docker.sh and health/file_owners.sh.
+# Follows health/docker.sh, health/file_owners.sh and health/unread.sh.
 export LC_ALL=C
 since=$1
 shift
 minutes=$((($(date +%s) - since) / 60 + 1))
 
-# Report a command that has run out of time; the row bypasses the filters of its output.
-exec 3>&1
-within() { timeout "$@" || [ $? -lt 124 ] || echo unread >&3; }
 # Code, settings, and what pip, npm and Composer have installed; not the data or the cache of an application.
 only_code() {
     grep -E '\.(py|php|p[lm]|rb|js|sh|jar|conf|cfg|env|ini|toml|ya?ml|htaccess|htpasswd|crt|pem|dist-info)$|/(config|settings|package-lock)\.json$|/(Caddyfile|composer\.lock)$'
@@ -24,8 +21,8 @@ edits() {
         only_code | sort | head -n 40
 }
 container() {
-    docker_runs || return 0
-    mounts=$(within 5 docker container inspect -f '{{range .Mounts}}{{if .Source}}{{println .Type .Destination .Source}}{{end}}{{end}}' -- "$1")
+    docker_runs || { unread; return; }
+    mounts=$(timeout 5 docker container inspect -f '{{range .Mounts}}{{if .Source}}{{println .Type .Destination .Source}}{{end}}{{end}}' -- "$1") || unread
     printf '%s\n' "$mounts" | sed -n 's/^bind [^ ]* //p' |
         grep -vE '^/(proc|sys|dev|run|var/run|etc/(localtime|timezone))?(/|$)|\.(db|sqlite3?|log)$|^$' | head -n 5 | while read -r source; do edits "$source"; done
     timeout 5 docker events --since "$since" --until 0s -f event=die -f "container=$1" --format 'died {{.Actor.Attributes.exitCode}}' | tail -n 1

@@ -39,7 +39,7 @@ class Leads:
     services: list[str]
     #: The line that explains most; empty if no log has one.
     line: str
-    #: Whether the journal could not be read. A damaged journal stays so, and therefore no symptom waits for it.
+    #: Whether a log could not be read. A damaged journal stays so, and therefore no symptom waits for it.
     lacks_log: bool = False
 
 
@@ -66,6 +66,7 @@ def of(readings: Readings, good: Look, patch: ObservedPatch, symptom: Symptom, s
         services = [beside[0].regression.service]  # the proxy only passes it on
     own = _own_log(readings, good, patch, regression) if seen.may_read_logs else ""
     line, last_errors = _explanation(own)
+    lacks_log = own.startswith(_UNREAD)
     logged = _logged(symptom, beside)
     # A full disk explains a crash better than the crash itself does.
     of_machine = [one for one in last_errors if error_causes.says(error_causes.OF_MACHINE, one)]
@@ -73,9 +74,10 @@ def of(readings: Readings, good: Look, patch: ObservedPatch, symptom: Symptom, s
     has_never_worked = regression.count_since is not None and not regression.count_since.good
     if regression.signal == "request" and has_never_worked and seen.may_read_logs:
         at_start = _start_error(readings, good, patch, services)
+        lacks_log = at_start is None
         if at_start and (error_causes.is_defect(at_start) or not (symptom.errors or beside)):
             line = at_start
-    return Leads(services=services, line=line, lacks_log=own.startswith(_UNREAD))
+    return Leads(services=services, line=line, lacks_log=lacks_log)
 
 
 def _logged(symptom: Symptom, beside: Sequence[Symptom]) -> list[str]:
@@ -126,12 +128,17 @@ def _explanation(log: str) -> tuple[str, list[str]]:
     return _with_frame(line, text.splitlines()), decisive_line.last_words(earlier.splitlines(), text.splitlines())
 
 
-def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services: Sequence[str]) -> str:
-    """Return a new error that a service has logged when the patch restarted it; no count has those minutes."""
+def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services: Sequence[str]) -> str | None:
+    """Return a new error that a service has logged when the patch restarted it; no count has those minutes.
+
+    None if the log cannot be read, since an old error would then pass for a new one.
+    """
     if not services or services[0].startswith((SUPERVISED, CONTAINER)):
         return ""
     queries = [_log_query(good, services[0], time) for time in (patch.began, patch.ended)]
     earlier, later = (one.output.partition("\n--\n")[0] for one in readings.ask("Its log", *queries))
+    if earlier.startswith(_UNREAD) or later.startswith(_UNREAD):
+        return None
     lines = decisive_line.new_since_start(earlier.splitlines(), later.splitlines()[1:])  # the first may be cut
     line = next(filter(error_causes.is_defect, lines), "") or decisive_line.since_change([], lines)
     return _with_frame(line, lines)

@@ -20,6 +20,7 @@ _OF_DOCKER_STOP = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 MAX_ASKED = 20
 #: Seconds within which an exit is that of a failed start, whatever its status is.
 STARTUP = 60
+_UNKNOWN = "A service is down, and it is unknown whether someone stopped it on purpose."
 
 
 def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
@@ -56,7 +57,7 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
 def _ask(target: Commands, queries: list[Query]) -> list[QueryResult]:
     answers = target_query.run_queries(target, queries[:MAX_ASKED])
     if any(one.code is None or one.timed_out for one in answers):
-        raise MachineError("A service is down, and it is unknown whether someone stopped it on purpose.")
+        raise MachineError(_UNKNOWN)
     return answers
 
 
@@ -65,6 +66,8 @@ def _by_docker(target: Commands, guessed: set[str], ended: list[Container]) -> s
     stopped = set(guessed)
     queries = [shell.query("../regressions/how_ended", one.id, seconds=15, max_output=100) for one in ended]
     for container, answer in zip(ended, _ask(target, queries), strict=False):
+        if "unread" in answer.output.splitlines():
+            raise MachineError(_UNKNOWN)
         if "stopped" in answer.output.splitlines():
             stopped.add(container.name)
         elif "true" in answer.output.splitlines():

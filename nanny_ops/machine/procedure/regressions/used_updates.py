@@ -36,6 +36,8 @@ class Used:
     paths: list[str]
     #: The packages that those services use closely; at least the changed ones, whoever has changed them.
     packages: list[str]
+    #: Whether some may be missing. The search in a large folder always times out, so no symptom waits for it.
+    lacks_uses: bool = False
 
 
 def find(
@@ -78,7 +80,7 @@ def _of_packages(
     found = uses.read(answer)
     updates = tied(owners.output.splitlines(), found, versions, error)
     packages = [use.package for use in found if not use.is_distant]
-    return Used(updates, uses.own_paths(answer, [*units, "job"]), packages)
+    return Used(updates, uses.own_paths(answer, [*units, "job"]), packages, lacks_uses=not uses.is_complete(answer))
 
 
 def tied(rows: Sequence[str], found: Sequence[uses.Use], versions: Mapping[str, str], error: str) -> list[Suspect]:

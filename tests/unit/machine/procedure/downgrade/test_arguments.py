@@ -46,12 +46,15 @@ def test_an_order_without_restarts_does_not_restart_a_lost_service(guest: AptGue
     assert arguments.to_install(guest.workflow().context, ENTRIES, ["web.service"])[2:] == []
 
 
-@pytest.mark.parametrize(("code", "complete", "notes"), [(0, True, 0), (0, False, 1), (1, True, 1), (None, True, 1)])
+@pytest.mark.parametrize(
+    ("code", "output", "complete", "notes"),
+    [(0, "", True, 0), (0, "unread", True, 1), (0, "", False, 1), (1, "", True, 1), (None, "", True, 1)],
+)
 def test_a_failed_reading_of_the_uses_is_said_once(
-    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, code: int | None, complete: bool, notes: int
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, code: int | None, output: str, complete: bool, notes: int
 ) -> None:
     guest.job["argv"] = ["--restart-services"]
-    context, answer = guest.workflow().context, target_query.QueryResult(code=code, output="", complete=complete)
+    context, answer = guest.workflow().context, target_query.QueryResult(code=code, output=output, complete=complete)
     monkeypatch.setattr(target_query, "run_queries", lambda *_: [answer])
     for _ in range(2):
         assert arguments.to_install(context, ENTRIES, ["web.service"])[2:] == ["--restart-also=web.service"]

@@ -12,9 +12,10 @@ from nanny_ops.diagnosis import failure_cause
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health import uses
 from nanny_ops.machine.procedure.health.uses import Use
-from nanny_ops.machine.procedure.regressions import faults, tracking, used_updates
+from nanny_ops.machine.procedure.regressions import changes, faults, search_scope, tracking, used_updates
 from nanny_ops.machine.procedure.regressions.period import PeriodStore
 from nanny_ops.machine.procedure.regressions.readings import Readings
+from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED
 from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, Guest
@@ -22,6 +23,7 @@ from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, 
 NO_NAS = "curl: (7) Failed to connect to nas port 8080 after 0 ms: Couldn't connect to server"
 BAD_OPTION = "tool: unrecognized option '--by-name'"
 MODULE = "/usr/lib/python3/dist-packages/tool/core.py"
+NO_CONTAINER = "echo Error response from daemon: No such container: shop >&2; exit 1"
 SEGV = f"{APP}: Main process exited, code=dumped, status=11/SEGV"
 
 
@@ -232,6 +234,73 @@ def test_a_crash_has_a_cause_only_if_the_journal_can_be_read(
     guest.end_service("core-dump", signal.SIGSEGV, SEGV)
     guest.rows["evidence"] = done.stdout.splitlines()
     assert guest.cause(APP) == cause
+
+
+def output_of(query: Query, folder: Path, **programs: str) -> list[str]:
+    """Run a script with stand-ins for some programs."""
+    for name, text in programs.items():
+        (folder / name).write_text(f"#!/bin/sh\n{text}\n")
+        (folder / name).chmod(0o755)
+    environment = {"PATH": f"{folder}:{os.environ['PATH']}", "NANNY_ROOT": str(folder)}
+    done = subprocess.run(query.argv, env=environment, capture_output=True, text=True, timeout=TIME_LIMIT, check=False)
+    return done.stdout.splitlines()
+
+
+@pytest.mark.parametrize(
+    ("docker", "rows"),
+    [("echo fatal >&2", ["fatal", "", "--", "fatal"]), (NO_CONTAINER, ["-- unread", "", "--"])],
+)
+def test_an_error_of_docker_is_not_the_log_of_a_container(tmp_path: Path, docker: str, rows: list[str]) -> None:
+    query = shell.query("evidence", "container", "container:shop", "0", seconds=15, max_output=1000)
+    assert output_of(query, tmp_path, docker=docker) == rows
+
+
+@pytest.mark.parametrize(
+    ("engine", "docker", "is_unread"), [("dockerd", ":", False), ("dockerd", NO_CONTAINER, True), ("sh", ":", True)]
+)
+def test_the_edits_of_a_container_are_unknown_without_its_mounts(
+    tmp_path: Path, engine: str, docker: str, is_unread: bool
+) -> None:
+    for path, text in {"var/run/docker.sock": "", "proc/7/comm": f"{engine}\n"}.items():
+        (tmp_path / path).parent.mkdir(parents=True)
+        (tmp_path / path).write_text(text)
+    query = shell.query("../regressions/own_files", "0", "container=shop", seconds=30, max_output=1000)
+    assert output_of(query, tmp_path, docker=docker) == [*["unread"] * is_unread, "end"]
+
+
+@pytest.mark.parametrize(("docker", "rows"), [("echo false", ["false"]), (NO_CONTAINER, ["unread"])])
+def test_the_end_of_a_container_is_unknown_if_docker_fails(tmp_path: Path, docker: str, rows: list[str]) -> None:
+    query = shell.query("../regressions/how_ended", "a1", seconds=15, max_output=100)
+    assert output_of(query, tmp_path, docker=docker) == rows
+
+
+@pytest.mark.parametrize(("gap", "cause"), [("", ["app 3"]), ("uses", []), ("packages", [])])
+def test_a_crash_has_no_cause_if_another_package_may_be_missed(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, gap: str, cause: list[str]
+) -> None:
+    guest.rows["uses"] = [f"{APP} unit app 0", *["unread"] * (gap == "uses")]
+    guest.patch(app="3")
+    guest.end_service("core-dump", signal.SIGSEGV, SEGV)
+    if gap == "packages":
+        read = changes.read
+        monkeypatch.setattr(changes, "read", lambda answer: replace(read(answer), versions={}))
+    (found,) = guest.check().regressions
+    direct = failure_cause.direct(found)
+    assert [f"{one.name} {one.version}" for one in (direct.updates if direct else [])] == cause
+
+
+@pytest.mark.parametrize("is_unread", [False, True])
+def test_an_error_at_the_start_is_new_only_if_the_earlier_log_was_read(guest: Guest, is_unread: bool) -> None:
+    error = "/usr/bin/app: symbol lookup error: /usr/lib/libapp.so.1: undefined symbol: run"
+    period = guest.period()
+    good, patch = period.good_state.before, replace(period.patches[-1], began=1, ended=2)
+    logs = {1: "-- unread\n\n--\n" if is_unread else "ready\n\n--\n", 2: f"ready\n{error}\n\n--\n"}
+    answers = {
+        tuple(search_scope._log_query(good, APP, time).argv): QueryResult(code=0, output=log)
+        for time, log in logs.items()
+    }
+    found = search_scope._start_error(Readings(guest.play.target, answers), good, patch, [APP])
+    assert found == (None if is_unread else error)
 
 
 def test_a_service_that_may_have_been_stopped_is_not_blamed(guest: Guest) -> None:

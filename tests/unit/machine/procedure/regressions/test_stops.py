@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health.sample import Look
 from nanny_ops.machine.procedure.health.unit import Unit
@@ -26,6 +27,14 @@ def test_a_kill_for_lack_of_memory_is_no_stop(monkeypatch: pytest.MonkeyPatch, a
 def test_a_program_may_exit_with_an_error_at_a_stop(monkeypatch: pytest.MonkeyPatch, answer: str, stopped: set) -> None:
     monkeypatch.setattr(target_query, "run_queries", lambda _, asked: [QueryResult(code=0, output=answer)] * len(asked))
     assert stops.on_purpose(None, look("running", 0), look("exited", 1)) == stopped
+
+
+@pytest.mark.parametrize("code", [1, 137])
+def test_a_container_is_neither_stopped_nor_failed_if_docker_fails(monkeypatch: pytest.MonkeyPatch, code: int) -> None:
+    answer = QueryResult(code=1, output="unread\n")
+    monkeypatch.setattr(target_query, "run_queries", lambda _, asked: [answer] * len(asked))
+    with pytest.raises(MachineError, match="unknown whether someone stopped it"):
+        stops.on_purpose(None, look("running", 0), look("exited", code))
 
 
 @pytest.mark.parametrize("other", [{"is_daemon": False}, {"exit_status": 1}, {"ended": 1002}, {"active": "failed"}])
