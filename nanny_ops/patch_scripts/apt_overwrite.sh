@@ -8,8 +8,9 @@
 # Print the paths that an upgrade does not overwrite. A package's own list of configuration files lacks the obsolete ones,
 # such as an edited file after a downgrade; dpkg's status has them all.
 kept_files() {
-    dpkg-query -W -f='${Conffiles}\n' | sed -n 's/ remove-on-upgrade$//; s/ obsolete$//; s/^ \(.*\) [^ ]*$/\1/p'
-    cat "$database/diversions" 2>/dev/null
+    dpkg-query -W -f='${Conffiles}\n' >"$work/conffiles" || return
+    sed -n 's/ remove-on-upgrade$//; s/ obsolete$//; s/^ \(.*\) [^ ]*$/\1/p' "$work/conffiles"
+    [ ! -e "$database/diversions" ] || cat "$database/diversions"
 }
 # The files of a package that may count: checksum, two blanks and path. Programs themselves rewrite what is below /var.
 packaged_files() { # its files in dpkg's database, without their ending
@@ -26,7 +27,10 @@ changed_files() { # the same
 }
 
 report_overwritten() { # plan
-    kept_files >"$work/kept-files"
+    if ! kept_files >"$work/kept-files"; then
+        note warning text "dpkg's list of configuration files cannot be read, so it is unknown whether the updates overwrite edited files."
+        return
+    fi
     awk -F '\t' -v kernels="$kernels" '$2 != "" && $3 != "" && $1 !~ kernels { print $1 }' "$1" | while read -r package; do
         record=$database/info/$package
         [ -f "$record.md5sums" ] || record=$record:$native

@@ -13,8 +13,9 @@
 
 # Print the name and version of each pin. A protective pin has a third field: the packages that it protects.
 read_pins() {
+    [ -e "$preference_parts/$downgrade_pins" ] || return 0
     awk '$1 == "X-Protects:" { protects = " " $2 } $1 == "Package:" { name = $2 } $1 == "Pin:" { print name, $3 protects; protects = "" }
-    ' "$preference_parts/$downgrade_pins" 2>/dev/null
+    ' "$preference_parts/$downgrade_pins"
 }
 pinned_versions() {
     read_pins | cut -d ' ' -f 1,2
@@ -195,6 +196,7 @@ pin_ranges() {
 # corrected version may need that package too.
 set_pins() {
     [ $# -gt 0 ] || { write_pins "$preference_parts" </dev/null; return; }
+    read_pins >/dev/null || return # else the pins to keep would be lost
     packages=$(dpkg-query -W -f='installed ${binary:Package} ${Version} ${source:Package}_${source:Version} ${db:Status-Status}\n') || return
     facts=$(
         printf '%s\n' "$packages" "$@" | sed "s/=/ /g; s/:$native / /" | awk '$1 != "installed" || NF == 5 && $5 != "config-files"'
@@ -228,6 +230,7 @@ warn_of_pins() {
 # This runs before the downgrade, when a simulation would still see the faulty versions as installed. report_pins adds the
 # protective pins at the end of the same run, whether the downgrade succeeds or fails.
 pin_downgrades() {
+    read_pins >/dev/null || { warn_of_pins; return; }
     {
         read_pins
         while IFS='=' read -r name from to _; do
@@ -237,6 +240,8 @@ pin_downgrades() {
 }
 drop_outdated_pins() {
     ! $dry_run || return 0
+    # After a failed read of dpkg's status, all pins would seem outdated.
+    [ -s "$work/known" ] || { pin_warning "The apt pins were left as they are, because dpkg-query fails."; return; }
     read_pins | while read -r name version protects; do
         present=$(installed_version "$name")
         if [ -n "$present" ] && "$dpkg" --compare-versions "$present" lt "$version"; then echo "$name $version $protects"; fi
@@ -258,8 +263,16 @@ report_pins() {
     $dry_run || awk -F '\t' -v OFS='\t' 'NR == FNR { count[$1]++; next } count[$1] > 1 { print $1, $3 }
     ' "$work/versions" "$work/versions" | notes offered name version
     [ -f "$preference_parts/$downgrade_pins" ] || return 0
+    if ! read_pins >/dev/null; then
+        pin_warning "$preference_parts/$downgrade_pins cannot be read, so it was left as it is, and its pins are not listed."
+        return
+    fi
     drop_outdated_pins
     ! $dry_run || warn_of_removals
     note pin_file
-    effective_pins | tr ' ' '\t' | notes pinned name version
+    if ! obeyed=$(effective_pins); then
+        pin_warning "It is unknown whether apt obeys the listed pins, because 'apt-cache policy' fails."
+        obeyed=$(pinned_versions)
+    fi
+    [ -z "$obeyed" ] || printf '%s\n' "$obeyed" | tr ' ' '\t' | notes pinned name version
 }

@@ -110,6 +110,7 @@ done <"$work/missed" >"$work/missed-why"
 report_missed "$work/missed-why"
 enabled_at_most() { # count; the list has a heading
     yum_ -q repolist enabled
+    list_code=$?
     [ "$(grep -c '^[^ ]' "$said")" -le "$(($1 + 1))" ]
 }
 if [ -n "$incomplete" ] && enabled_at_most "$(wc -l <"$work/missed")"; then
@@ -126,6 +127,7 @@ list_release_offers() { # package; "list available" could omit the installed ver
 disable_repositories() { # file
     disabled="$disabled $(sed 's/^/--disablerepo=/' "$1")"
     if enabled_at_most 0; then none_enabled=true; fi
+    [ "$list_code" -eq 0 ] || fail 100 "yum cannot list its repositories$(describe_cause "$said" "$said.errors")."
 }
 keep_release /etc/yum.repos.d /etc/yum/vars/releasever
 

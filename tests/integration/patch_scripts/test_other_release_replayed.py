@@ -133,6 +133,12 @@ def test_yum_plans_nothing_if_only_a_later_release_is_enabled(tmp_path: Path) ->
     assert (done.exit_code, told(done)["packages"], bool(other_release(done))) == (0, [], True), done.stderr
 
 
+def test_yum_fails_if_the_remaining_repositories_cannot_be_listed(tmp_path: Path) -> None:
+    done = centos(tmp_path, "8.2-2.2004.0.1.el8", "1 - yum repolist").patch(["dash"], "yum", "--dry-run")
+    assert done.exit_code == 100
+    assert b"yum cannot list its repositories" in done.stderr
+
+
 def test_yum_keeps_the_repository_of_a_point_release(tmp_path: Path) -> None:
     system = centos(tmp_path, "7-9.2009.2.el7.centos")
     done = system.patch(["dash"], "yum", "--dry-run")

@@ -9,6 +9,7 @@ from typing import ClassVar
 
 import pytest
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.pins import pin_file
 from nanny_ops.machine.procedure.pins.pin_file import Content
 from nanny_ops.machine.run import ProcessResult, run
@@ -293,3 +294,37 @@ def test_a_pin_that_an_earlier_record_overrides_is_not_reported(shop: Guest, pla
     (shop.root / place).write_text(_record("app", "*", 900))
     assert shop.pin("app=2", "tool=2") == shop.end_patch() == ["tool=2"]
     assert "Inst app" in shop.full_upgrade()
+
+
+def failing(guest: Guest, program: str, when: str) -> str:
+    """Make a program fail if an argument matches a pattern, and return the shell text that does so in a patch."""
+    stand_in = guest.root / "bin" / program
+    stand_in.parent.mkdir()
+    stand_in.write_text(
+        f'#!/bin/sh\nfor word; do case $word in {when}) exit 2 ;; esac; done\nexec {need_program(program)} "$@"\n'
+    )
+    stand_in.chmod(0o755)
+    guest.path = f"{stand_in.parent}:{guest.path}"
+    return f"PATH={guest.path}"
+
+
+def test_a_pin_file_that_cannot_be_read_is_not_rewritten(shop: Guest) -> None:
+    shop.pin("app=2")
+    written = shop.file.read_text()
+    setup = failing(shop, "awk", f"{shop.file.parent}/*{shop.file.name}")
+    shop.end_patch(f"{setup}; echo tool=2=1= >requested; pin_downgrades")
+    assert "cannot be read" in shop.warnings[-1]
+    with pytest.raises(MachineError):
+        shop.pin(keep=["app=2"])
+    assert shop.file.read_text() == written
+
+
+def test_the_pins_stay_if_the_installed_packages_are_unknown(shop: Guest) -> None:
+    shop.pin("app=2")
+    assert shop.end_patch(": >known") == ["app=2", "lib=2"]
+
+
+def test_the_pins_are_listed_with_a_warning_if_apt_cannot_confirm_them(shop: Guest) -> None:
+    shop.pin("app=2")
+    assert shop.end_patch(failing(shop, "apt-cache", "policy")) == ["app=2", "lib=2"]
+    assert "unknown whether apt obeys" in shop.warnings[-1]
