@@ -23,6 +23,8 @@ from nanny_ops.protocol.text.redaction import masked_text
 
 #: Failing services, other services, and log files that are read; seconds for each log, and characters of a text.
 MAX_UNITS, MAX_NEIGHBOURS, MAX_FILES, LOG_SECONDS, MAX_TEXT = 3, 4, 5, 3, 4096
+#: The first line of ``evidence.sh`` after a failed read.
+UNREAD = "-- unread\n"
 #: Services that no application passes its requests to, and whose logs are full of strangers' errors.
 _BASE = re.compile(r"systemd-|dbus|(sshd?|crond?)(\.|$)|r?syslog|fail2ban|qemu-guest")
 _MASKED = "The unit is masked, so it cannot be started."
@@ -261,7 +263,8 @@ def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) ->
         if mark and text.strip():
             has_ended = not now.has_systemd and name not in running
             line = decisive_line.since_change(earlier.splitlines(), text.splitlines(), has_ended=has_ended)
-            yield Said(name, saved(subject, "log", text, line))
+            # Without the earlier log, an error that the service has always logged would count as new.
+            yield Said(name, saved(subject, "log", text, "" if earlier == UNREAD else line))
 
 
 def saved(subject: str, kind: str, text: str, line: str) -> SavedEvidence:

@@ -8,6 +8,7 @@ from http import HTTPStatus
 from nanny_ops.diagnosis.sources import decisive_line, error_causes
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.container import CONTAINER
+from nanny_ops.machine.procedure.health.evidence import UNREAD
 from nanny_ops.machine.procedure.health.sample import Look
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch
@@ -26,8 +27,6 @@ MAX_OTHERS = 4
 AT_ONCE = 10
 #: Services to which a web server passes requests over a Unix socket.
 _APPLICATION_SERVER = re.compile(r"php|fpm|wsgi|unicorn|uvicorn|fcgi|puma|daphne")
-#: The first line of ``evidence.sh`` after a failed read.
-_UNREAD = "-- unread\n"
 _FRAME = re.compile(r'\s*File "([^"]*)"')
 
 
@@ -66,7 +65,7 @@ def of(readings: Readings, good: Look, patch: ObservedPatch, symptom: Symptom, s
         services = [beside[0].regression.service]  # the proxy only passes it on
     own = _own_log(readings, good, patch, regression) if seen.may_read_logs else ""
     line, last_errors = _explanation(own)
-    lacks_log = own.startswith(_UNREAD)
+    lacks_log = own.startswith(UNREAD)
     logged = _logged(symptom, beside)
     # A full disk explains a crash better than the crash itself does.
     of_machine = [one for one in last_errors if error_causes.says(error_causes.OF_MACHINE, one)]
@@ -137,7 +136,7 @@ def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services:
         return ""
     queries = [_log_query(good, services[0], time) for time in (patch.began, patch.ended)]
     earlier, later = (one.output.partition("\n--\n")[0] for one in readings.ask("Its log", *queries))
-    if earlier.startswith(_UNREAD) or later.startswith(_UNREAD):
+    if earlier.startswith(UNREAD) or later.startswith(UNREAD):
         return None
     lines = decisive_line.new_since_start(earlier.splitlines(), later.splitlines()[1:])  # the first may be cut
     line = next(filter(error_causes.is_defect, lines), "") or decisive_line.since_change([], lines)

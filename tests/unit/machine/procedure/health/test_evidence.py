@@ -1,12 +1,13 @@
 """Which evidence explains a failure, and to which packages it leads."""
 
 import subprocess
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.machine.procedure import network_probe, target_query
+from nanny_ops.machine.procedure import network_probe, shell, target_query
 from nanny_ops.machine.procedure.health import evidence, sample, suspects
 from nanny_ops.machine.procedure.health.evidence import Said
 from nanny_ops.machine.procedure.health.finding import loss
@@ -146,3 +147,23 @@ def test_runtime_with_another_abi_is_the_first_suspect(text: str, runtime: str) 
     changed = dict.fromkeys(("shop", "python3-six", "node-gyp", "nodejs", "python3"), "2")
     clue = SavedEvidence(subject="shop.service", text=text, line=text.splitlines()[0])
     assert suspects.rank(["named shop", "unit shop"], changed, clue)[0].name == runtime
+
+
+@pytest.mark.parametrize(("earlier", "quoted"), [("echo started", True), ("exit 1", False)])
+def test_no_error_counts_as_new_if_the_journal_before_the_patch_cannot_be_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, earlier: str, quoted: bool
+) -> None:
+    journalctl = tmp_path / "journalctl"
+    journalctl.write_text(f'#!/bin/sh\ncase "$*" in *--until*) {earlier} ;; *) printf "{OLD_ERROR}" ;; esac\n')
+    journalctl.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setattr(shell, "query", partial(shell.query, has_systemd=True))
+
+    def run(query: Query) -> QueryResult:
+        return QueryResult(code=0, output=subprocess.check_output(query.argv, text=True))
+
+    monkeypatch.setattr(target_query, "run_queries", lambda _target, queries: list(map(run, queries)))
+    finding = loss(Item("service", "stock.service", "running", unit="stock.service"), "changed", "is slow", "weak", 0)
+    look = Look(profile_rows=[])
+    (found,) = evidence.of_services(Play(tmp_path).context(), look, look, [finding])
+    assert ("cgi" in found.evidence.line, "cgi" in found.evidence.text) == (quoted, True)

@@ -3,6 +3,7 @@
 import os
 import signal
 import subprocess
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,14 +17,17 @@ from nanny_ops.machine.procedure.regressions import changes, faults, search_scop
 from nanny_ops.machine.procedure.regressions.period import PeriodStore
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED
 from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, Guest
+from tests.unit.machine.procedure.stage import ended
 
 NO_NAS = "curl: (7) Failed to connect to nas port 8080 after 0 ms: Couldn't connect to server"
 BAD_OPTION = "tool: unrecognized option '--by-name'"
 MODULE = "/usr/lib/python3/dist-packages/tool/core.py"
 NO_CONTAINER = "echo Error response from daemon: No such container: shop >&2; exit 1"
+NO_SYMBOL = "ImportError: /usr/lib/app/core.so: undefined symbol: app_init"
 SEGV = f"{APP}: Main process exited, code=dumped, status=11/SEGV"
 
 
@@ -362,3 +366,33 @@ def test_a_downgrade_clears_nothing_until_its_service_is_restarted(guest: Guest)
     guest.run_job(works=False)
     found = guest.firm()["GET /"]
     assert (found.state, found.suspects[0].still_runs, found.fails_every_request) == (FAILS, False, True)
+
+
+@pytest.mark.parametrize(("before_patch", "is_new"), [("listening", True), (NO_SYMBOL, False), (None, False)])
+def test_an_error_at_the_start_is_new_only_if_the_earlier_journal_was_read_and_lacks_it(
+    guest: Guest, tmp_path: Path, before_patch: str | None, is_new: bool
+) -> None:
+    def install() -> list[dict[str, str]]:
+        guest.after(60).versions["app"] = "3"
+        return [{"name": "app", "version": "3", "action": "upgrade"}]
+
+    guest.run_patch(install)
+    journalctl, usual, began = tmp_path / "journalctl", guest.play.target.one, guest.period().patches[-1].began
+    environment = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+
+    def answer(argv: Sequence[str]) -> ProcessResult:
+        if "evidence" not in argv[3:4]:
+            return usual(argv)
+        text = before_patch if argv[-1] == str(began) else f"listening\nStopped {APP}.\n{NO_SYMBOL}"
+        journalctl.write_text("#!/bin/sh\n" + ("exit 1\n" if text is None else f"echo '{text}'\n"))
+        journalctl.chmod(0o755)
+        query = shell.query("evidence", *argv[4:], seconds=15, max_output=1000, has_systemd=True)
+        return ended(0, subprocess.check_output(query.argv, env=environment, timeout=TIME_LIMIT))
+
+    guest.logged, guest.rows["owners"] = ("request", APP, "", "GET /"), ["named app"]
+    guest.runs *= 20
+    for _ in range(5):
+        guest.run_job(works=False)
+    guest.play.target.one = answer
+    found = guest.firm()["GET /"]
+    assert (found.quote == NO_SYMBOL, failure_cause.direct(found) is not None) == (is_new, is_new)
