@@ -56,6 +56,8 @@ class Spared:
     is_security_fix: bool
     #: False if the targets skipped the version only in this run.
     is_held: bool
+    #: Whether a later run tries the version, so that the hold does not wait for a newer one.
+    is_on_trial: bool
     #: The targets among them whose automatic updates may still install the version.
     unpinned: list[str] = field(default_factory=list)
 
@@ -68,7 +70,7 @@ def in_brief(spared: Iterable[Spared]) -> Iterator[ReportItem]:
     """Yield one item of the summary for the versions with the same reason and the same targets."""
     groups: dict[tuple[bool | str, ...], list[Spared]] = {}
     for one in spared:
-        groups.setdefault((one.is_held, one.charge, *one.names), []).append(one)
+        groups.setdefault((one.is_held, one.is_on_trial, one.charge, *one.names), []).append(one)
     return map(_of_spared, groups.values())
 
 
@@ -82,7 +84,9 @@ def _of_spared(group: Sequence[Spared]) -> ReportItem:
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         note=unpinned and f"{_ONLY_OURS} on {unpinned}",
     )
-    if first.is_held:
+    if first.is_held and first.is_on_trial:
+        record = record.adding(held=f"until a later run tries {'these updates' if group[1:] else 'the update'}")
+    elif first.is_held:
         record = record.adding(held=held_text.until(name for name, _ in versions))
     else:
         record = record.adding(planned="the next run installs the update, unless it is confirmed as faulty")
@@ -170,7 +174,7 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
         for version in held - own_held:
             reason = version, suspects.charge(target.place, version), version in lasting
             spared.setdefault(reason, {})[target.place] = target.name
-    found.spared = list(_spared(tx, spared, fixes))
+    found.spared = list(_spared(tx, suspects, spared, fixes))
     return found
 
 
@@ -190,7 +194,7 @@ def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
         for version in held.difference(suspects.of(place).held):
             found.versions.add(version)
             spared.setdefault((version, suspects.charge(place, version), version in lasting), {})[place] = node.name
-    found.spared = list(_spared(tx, spared, suspects.fixes))
+    found.spared = list(_spared(tx, suspects, spared, suspects.fixes))
     return found
 
 
@@ -200,10 +204,11 @@ def _regression(name: str, today: TargetStory) -> ReportItem | None:
     return None
 
 
-def _spared(tx: Tx, targets: _SparedTargets, fixes: set[Version]) -> Iterator[Spared]:
+def _spared(tx: Tx, suspects: Suspects, targets: _SparedTargets, fixes: set[Version]) -> Iterator[Spared]:
     for (version, charge, is_held), names in sorted(targets.items()):
         unpinned = [name for place, name in names.items() if is_held and pinning.caveat(tx, place, [version])]
-        yield Spared(version, charge, list(names.values()), version in fixes, is_held, unpinned)
+        is_on_trial = version in suspects.held_once or held_versions.is_on_trial(version, suspects.versions[version])
+        yield Spared(version, charge, list(names.values()), version in fixes, is_held, is_on_trial, unpinned)
 
 
 def _left_once(tx: Tx, suspects: Suspects, place: TargetId, patch_id: str) -> set[Version]:
@@ -304,7 +309,7 @@ def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tu
     record = result_record.of(
         "updates held",
         cause=held_text.causes(proofs),
-        held=held_text.held_by_proof(proofs),
+        held=held_versions.held(own, proofs),
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         note=f"to try again, run: {held_versions.release_command(blamed)}" if blamed else None,
         planned=held_versions.OTHERS_CONTINUE,
@@ -321,7 +326,7 @@ def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tu
 
 
 def _undone(own: FailureHistory, packages: Sequence[PlannedPackage], where: tuple[str, str]) -> ResultRecord:
-    """Return the holds of the versions that an admin downgraded or rolled back."""
+    """Return the holds of the versions that were downgraded or rolled back."""
     versions = [(item.name, item.version) for item in packages]
     which = "a hold, run a command like" if versions[1:] else "the hold, run"
     has_fix = any(item.security for item in packages)

@@ -15,7 +15,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching import hold, hold_admin, unpin
-from nanny_ops.control.patching.failure import held_suspects, hold_proposal, unheld_pins
+from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.package_pattern import first_match
@@ -230,7 +230,7 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
         version=suspect.version,
         held_by="nanny-ops",
         applies_to=join_names(sorted(target.name for target in targets)) or "the other targets",
-        on_trial=not any(item.keeps((suspect.package, suspect.version)) for item in suspect.broken),
+        on_trial=held_versions.is_on_trial((suspect.package, suspect.version), suspect.broken),
         retry_at=stamp(min(suspect.retries)) if suspect.retries else None,
         search_id=suspect.search_id,
         release_command=_command(suspect.id),

@@ -57,12 +57,12 @@ def confirmed_by_downgrade(own: FailureHistory) -> list[Version]:
 
 
 def undone(versions: Sequence[Version], downgraded: Collection[Version]) -> list[str]:
-    """Return the Cause values for versions that an admin downgraded or rolled back."""
+    """Return the values for versions that were downgraded, which a schedule does too, or that an admin rolled back."""
     ways = {
         "downgraded": [one for one in versions if one in downgraded],
-        "rolled back": [one for one in versions if one not in downgraded],
+        "rolled back by an admin": [one for one in versions if one not in downgraded],
     }
-    return [f"{describe(some)} ({way} by an admin)" for way, some in ways.items() if some]
+    return [f"{describe(some)} ({way})" for way, some in ways.items() if some]
 
 
 def with_proofs(own: FailureHistory, versions: Iterable[Version]) -> list[HeldVersion]:
@@ -72,8 +72,14 @@ def with_proofs(own: FailureHistory, versions: Iterable[Version]) -> list[HeldVe
 
 def held(own: FailureHistory, versions: Collection[Version]) -> list[str]:
     """Return the Held values for versions that the next patch of a target skips."""
-    candidates = [one for one in versions if own.proof_of(one) == "undecided" and not own.keeps(one)]
+    undecided = [one for one in versions if own.proof_of(one) == "undecided" or one in own.search.doubted]
+    candidates = [one for one in undecided if is_on_trial(one, [own])]
     return held_text.held([one for one in versions if one not in candidates], candidates)
+
+
+def is_on_trial(version: Version, broken: Iterable[FailureHistory]) -> bool:
+    """Return whether a later run tries a suspect again, so that its hold does not wait for a newer version."""
+    return not any(own.keeps(version) for own in broken)
 
 
 def release_command(versions: Iterable[Version], *options: str) -> str:

@@ -9,7 +9,7 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import condition, held_versions, next_steps, pinning, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.protocol import data_loss, held_text, result_record, search_result
+from nanny_ops.protocol import data_loss, result_record, search_result
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import PatchReport
@@ -68,7 +68,7 @@ def of(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
     found = search_result.of(search).replacing(
         CODES["loss_stays"].words if tries.has_loss else None,
         status=_status(tries),
-        held=held_text.held_by_proof({(one.name, one.version): one.proof for one in held}),
+        held=held_versions.held(tries.history, tries.held),
     )
     notes = [
         "the faulty update caused a second failure, which a rollback fixed" if tries.has_loss and search.held else "",

@@ -12,6 +12,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.console import terms
+from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.lab.demo import demo_tour
 from nanny_ops.protocol.regression import UNUSED
 from tests.support.typed_command import said, typed
@@ -56,6 +57,11 @@ def test_the_question_before_cancelling_a_named_downgrade_says_that_it_stays(nod
     key = node.place("nginx").json()["id"]
     node.advance()
     assert cancel_loss(node, key)["text"].endswith("stays downgraded.")
+
+
+def test_a_downgrade_is_not_attributed_to_an_admin_because_a_schedule_may_have_started_it() -> None:
+    values = held_versions.undone([("nginx", "2"), ("shop", "3")], downgraded=[("nginx", "2")])
+    assert values == ["nginx 2 (downgraded)", "shop 3 (rolled back by an admin)"]
 
 
 def test_a_mistyped_probe_shows_its_url_and_status_and_the_search_is_still_offered(

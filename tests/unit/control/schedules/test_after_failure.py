@@ -12,8 +12,8 @@ from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
 from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.schedules import hold_list, schedule_service
 from nanny_ops.control.schedules import preview as schedule_preview
-from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.protocol.agents.feature import ANNOUNCED, RESTART_SERVICES, VERSIONS, WATCH
 from nanny_ops.protocol.logic import careful
@@ -90,10 +90,22 @@ def test_a_version_that_broke_the_canary_reaches_no_other_guest(fleet: PackagedF
     fleet.schedule()
     text = fleet.night()
     assert "libssl 3: held on wiki, mail, db Cause: this update is suspected of having broken shop" in text
+    assert "Held: until a newer version is available" in text
     assert commands(fleet) == ["nanny-ops hold add libssl --reason '3 was rolled back on shop' --days 7"]
     fleet.night()
     assert fleet.pending() == {name: ["libssl"] for name in fleet.guests}
     assert sum(len(guest.rollbacks) for guest in fleet.guests.values()) == 1
+
+
+def test_a_guess_that_other_guests_skip_is_not_said_to_wait_for_a_newer_version(fleet: PackagedFleet) -> None:
+    fleet.publish("libssl", breaks=tuple(fleet.guests))
+    for guest in fleet.guests.values():
+        guest.names_suspects = False
+    fleet.schedule()
+    fleet.night()
+    text = fleet.night()
+    assert "having broken shop, wiki Held: until a later run tries the update" in text
+    assert "until a newer version" not in text
 
 
 @pytest.mark.parametrize("is_unpacked", [False, True])
@@ -161,6 +173,25 @@ def test_bisection_on_a_single_guest_finds_the_breaking_package(
     assert len(guest.rollbacks) <= MAX_FAILURES
     assert held == [culprit] or (len(held) == 2 and "the search was abandoned" in reports[-1])
     assert all("Held: " in text for text in reports)
+
+
+def test_the_report_and_the_list_of_holds_give_the_same_end_while_a_search_runs_and_after_it_is_abandoned(
+    database: Database, now: datetime
+) -> None:
+    packages = [f"lib{number:02}" for number in range(32)]
+    fleet = PackagedFleet(database, now, {"only": packages})
+    fleet.publish(*packages, breaks=("only",))
+    fleet.guests["only"].names_suspects = False
+    fleet.schedule()
+    ends = []
+    for _ in range(MAX_FAILURES + 1):
+        text = fleet.night()
+        holds, _ = database.read_now(
+            lambda tx: hold_list.page(tx, [TEAM], 100, 0, fleet.now, ended=False, suspects=True, prefix="")
+        )
+        on_trial = {hold.on_trial for hold in holds}
+        ends.append((on_trial, "until the faulty update is found" in text, "until a newer version" in text))
+    assert (ends[0], ends[-1]) == (({True}, True, False), ({False}, False, True))
 
 
 def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database, now: datetime) -> None:

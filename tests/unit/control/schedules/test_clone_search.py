@@ -242,7 +242,8 @@ def test_a_stop_or_the_end_of_the_window_leaves_the_narrowed_search_to_the_next_
     target = fleet.targets(rollout)["shop"]
     assert (target.state, target.outcome, list(target.orders)) == ("failed", "rolled_back", ["patch"])
     assert (fleet.begun(), len(shop.tries)) == (["shop"], 2)
-    assert "Held: pkg03 2, shop 2, until" in advice(fleet, patches(fleet)[0])
+    held = "Held: shop 2, until a newer version is available Held: pkg03 2, until the faulty update is found"
+    assert held in advice(fleet, patches(fleet)[0])
     if "abort" in fleet.get(rollout).actions:
         fleet.act(rollout, "abort")
     for _ in range(2):
