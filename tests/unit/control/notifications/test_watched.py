@@ -70,7 +70,9 @@ def test_a_rollback_is_one_message_and_one_problem(mail: Site, night: ScheduledF
     assert problems(night) == ["web1: rolled back after a failed update"]
     web1.outcome, web1.reboot_required = "ok", False
     play(mail, night, by_hand())
-    assert problems(night) == []
+    (state,) = overview_of(night).states
+    assert (state.tone, state.title) == ("ok", "web1: rolled back after an earlier patch")
+    assert state.record.values("data_loss")
 
 
 def test_a_failed_dry_run_is_no_message_problem_or_report(mail: Site, night: ScheduledFleet) -> None:
