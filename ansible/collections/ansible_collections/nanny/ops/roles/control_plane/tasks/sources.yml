@@ -6,7 +6,12 @@
     argv: [grep, --only-matching, --extended-regexp, '^ *[a-z_]+ *= *("on")?', "{{ control_plane_settings_file }}"]
   register: control_plane_present_settings
   changed_when: false # read-only
-  failed_when: false # 1 or 2: there are no settings yet
+  environment:
+    LC_ALL: C
+  # An unreadable file must not pass as that of a new control plane.
+  failed_when:
+    - control_plane_present_settings.rc | default(-1) not in [0, 1]
+    - "'No such file' not in control_plane_present_settings.stderr | default('')"
   check_mode: false
 
 - name: Choose the sources on the internet
