@@ -4,7 +4,7 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import ENDS, KINDS, subject
+from nanny_ops.control.events.fleet_events import KINDS, subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.replay import REPLAY, MissedEvent, Replay
 from nanny_ops.protocol.agents.realtime import Gap
@@ -18,7 +18,7 @@ def page(
     ``kind`` is the kind of an event, or a noun that is the prefix of several kinds.
     """
     subjects = [subject(team) for team in person.teams]
-    kinds = [item for item in dict.fromkeys((*KINDS, *ENDS)) if item == kind or item.startswith(f"{kind}.")]
+    kinds = [item for item in KINDS if item == kind or item.startswith(f"{kind}.")]
     found, total = event_store.page(tx, subjects, limit, offset, kinds=kinds, about=about, behind=behind)
     return [{"seq": event.seq, **event.payload["record"]} for event in found], total
 

@@ -13,7 +13,7 @@ from typing import Any
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import ENDS, KINDS
+from nanny_ops.control.events.fleet_events import KINDS
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.notifications import monitor, rule, sender
 from nanny_ops.control.notifications import store as notification_store
@@ -201,7 +201,7 @@ def _set_endpoint(tx: Tx, target: Target, endpoint: Endpoint, secret: str) -> tu
 
 
 def _check_pattern(pattern: str) -> None:
-    kinds = sorted({*KINDS, *ENDS})
+    kinds = sorted(KINDS)
     if not any(rule.matches(kind, pattern) for kind in kinds):
         closest = ", ".join(difflib.get_close_matches(pattern, kinds) or ["patch.ended", "rollout.*"])
         raise ValidationFailed(f"events: no kind of event fits {pattern!r}; try {closest}.", field="events")

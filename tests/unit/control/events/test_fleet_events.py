@@ -113,3 +113,7 @@ def test_an_incomplete_list_of_nodes_loses_none(site: Site) -> None:
 
 def test_every_kind_is_described() -> None:
     assert all(text and "." in kind for kind, text in fleet_events.KINDS.items())
+
+
+def test_the_end_of_each_kind_of_task_is_a_documented_event():
+    assert set(fleet_events.ENDS) <= fleet_events.KINDS.keys()
