@@ -88,7 +88,7 @@ class Removal:
         """Return the steps that are still needed; the package goes last, since it has this command."""
         settings, steps = self.settings, []
         if settings.url and (settings.token_path.exists() or settings.token or settings.token_file):
-            steps.append(Step(f"Revoke the agent at {settings.url}", self._revoke))
+            steps.append(Step(f"Ask {settings.url} to revoke the agent", self._revoke))
         steps.append(Step("Stop the agent", partial(step.must, "systemctl", "disable", "--now", installation.UNIT)))
         steps.append(Step("Wait until no job runs", installation.wait_for_jobs))
         if uninstall.has_trial(NODE):
@@ -117,14 +117,17 @@ class Removal:
             print(note)
 
     def _revoke(self) -> None:
-        """Revoke this agent; a control plane that is gone must not keep a node from leaving."""
+        """Revoke this agent; a control plane that is gone must not keep a node from leaving.
+
+        A failure leaves the exit code at 0, since ``--cluster`` takes any other for a node that still has its agent.
+        """
         agent_id = agent_id_of(self.settings)
         try:
             if control_plane.request(self.settings, self.dependencies, "POST", "/api/join/leave"):
                 return
             problem = "The control plane does not accept this agent's identity; the agent may be revoked already."
         except NannyError as error:
-            problem = f"The agent was not revoked: {error.message}"
+            problem = f"The control plane did not confirm the revocation: {error.message}"
         command = "nanny-ops agent list" if agent_id == NOBODY else f"nanny-ops agent revoke {agent_id}"
         print(problem)
         self.notes.append(f"The agent's revocation is not confirmed. Run this on the control plane:\n  {command}")
