@@ -58,6 +58,8 @@ class DrainSpec:
     #: For ``check``: no reboot is to come, so Ceph need not be able to spare the node. For ``start``: there has been
     #: none, so no OSD is waited for.
     without_reboot: bool = False
+    #: For ``check``: report whether a trial boot is possible, for which the node mounts its EFI system partitions.
+    kernel_trial: bool = False
     #: For ``pin-kernel``: the kernel of the plan. The node refuses any other kernel than its previous one.
     kernel: str = ""
 

@@ -1,7 +1,7 @@
 """A cluster in memory that answers drain orders at once, for simulations on an injected clock."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import msgspec
@@ -44,7 +44,8 @@ class SimulatedCluster:
         """Execute the spec of a drain order on a node."""
         spec = msgspec.convert(request, DrainSpec)
         if spec.action == "check":
-            return DrainResult(outcome="ok", reading=self.read(node))
+            outlook = KernelTrialOutlook(obstacle=self.trial_obstacles.get(node, "")) if spec.kernel_trial else None
+            return DrainResult(outcome="ok", reading=replace(self.read(node), kernel_trial=outlook))
         moves = {move.vmid: move.target for move in spec.moves}
         if spec.action == "restore":
             moves = {vmid: home for vmid, home in self.homes.items() if home == node}
@@ -66,7 +67,6 @@ class SimulatedCluster:
             node=node,
             votes=Votes(expected=size, total=len(online), needed=size // 2 + 1, own=1) if size > 1 else None,
             has_ha=any(fields.get("ha") for fields in self.unusual.values()),
-            kernel_trial=KernelTrialOutlook(obstacle=self.trial_obstacles.get(node, "")),
             gates=list(gates.values()),
             peers=[
                 DrainPeer(name=name, cpus=32, memory=256 * GIB, memory_used=places.count(name) * GIB)

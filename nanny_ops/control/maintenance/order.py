@@ -58,7 +58,7 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder
     guard: dict[str, bool] = {}
     if step == "reboot":  # the node counts the votes once more
         guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss, "after_patch": True}
-        if run.request.kernel_trial and KERNEL_TRIAL in agent.features:
+        if _tries_kernel(run, node):
             guard["kernel_trial"] = True
     return replace(child, parent_id=parent.id, request={**child.request, **guard})
 
@@ -91,6 +91,10 @@ def latest_start(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
     if run.until is None or run.dry or node.step not in ("check", "evacuate", "patch", "reboot"):
         return None if node.drained else run.until
     return run.until - timedelta(seconds=remaining_seconds(run, node))
+
+
+def _tries_kernel(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    return run.request.kernel_trial and KERNEL_TRIAL in agent_of(run, node).features
 
 
 def _probes(run: MaintenanceRun, node: MaintenanceNode) -> list[Probe]:
@@ -131,4 +135,6 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> tuple[Ki
             return "drain", replace(start, without_reboot=not (node.rebooted or node.step == "reboot"))
         case "restore":
             return "drain", replace(moving, action="restore", guests=run.progress.interrupted)
-    return "drain", replace(check, without_reboot=request.reboot == "never" or step in ("settle", "verify"))
+    if request.reboot == "never" or step in ("settle", "verify"):
+        return "drain", replace(check, without_reboot=True)
+    return "drain", replace(check, kernel_trial=_tries_kernel(run, node))

@@ -90,8 +90,8 @@ class TrialBoot:
 
 
 def with_outlook(result: JobResult, job: DrainJob, node: Node) -> JobResult:
-    """Add to the check of a maintenance whether the node's reboot can be a trial boot."""
-    if job.spec.action != "check" or job.spec.without_reboot or result.reading is None:
+    """Add to the check of a maintenance whether the node's reboot can be a trial boot, if the task asks for that."""
+    if job.spec.action != "check" or not job.spec.kernel_trial or result.reading is None:
         return result
     return replace(result, reading=replace(result.reading, kernel_trial=trial.outlook(node, job.kernel_trial_refusal)))
 

@@ -211,16 +211,21 @@ def _written(job: Job) -> bytes:
     for snapshot in order.get("snapshots", ()):
         if not snapshot["images"]:
             del snapshot["images"]
-    for name in ("start", "after_patch", "guards_state", "is_unattended", "forbids_pins", "served_storages"):
-        if name in order and not order[name]:
-            del order[name]
-    if isinstance(job, DrainJob) and not job.spec.without_reboot:
-        del order["spec"]["without_reboot"]
+    _drop_unset(order, "start", "after_patch", "guards_state", "is_unattended", "forbids_pins", "served_storages")
+    _drop_unset(order, "kernel_trial", "kernel_trial_refusal")
+    if isinstance(job, DrainJob):
+        _drop_unset(order["spec"], "without_reboot", "kernel_trial", "kernel")
     if not isinstance(job, ScriptJob):
         return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
     del order["script"]
     _shorten_script_job(job, order)
     return json.dumps(order, sort_keys=True).encode()
+
+
+def _drop_unset(fields: dict[str, Any], *names: str) -> None:
+    for name in names:
+        if name in fields and not fields[name]:
+            del fields[name]
 
 
 def _shorten_script_job(job: ScriptJob, order: dict[str, Any]) -> None:

@@ -12,9 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.interface.verbs import JobResult
+from nanny_ops.machine.interface.verbs import DrainJob, JobResult, RebootJob
 from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.supervisor import Supervisor
+from nanny_ops.protocol.drain import DrainSpec
 from tests.support.released import LAST_RELEASE, RELEASED
 
 pytestmark = pytest.mark.process
@@ -82,3 +83,12 @@ def test_an_order_without_later_options_has_the_plan_that_0_4_0_would_write(tmp_
     job = job_store.read_order(directory)
     job_store.write_order(tmp_path / "again", job)
     assert (tmp_path / "again" / job.job_id / "order.json").read_text() == (directory / "order.json").read_text()
+
+
+def test_an_order_without_a_kernel_trial_has_none_of_its_fields(tmp_path: Path) -> None:
+    spec = DrainSpec(action="check", maintenance_id="m")
+    reboot = RebootJob(job_id="r-1", vmid=None, reason="", timeout_seconds=60)
+    for job in (DrainJob(job_id="d-1", spec=spec, timeout_seconds=60), reboot):
+        job_store.write_order(tmp_path, job)
+        assert "kernel" not in (tmp_path / job.job_id / "order.json").read_text()
+        assert job_store.read_order(tmp_path / job.job_id) == job

@@ -66,6 +66,7 @@ def test_without_the_option_no_trial_is_planned_or_ordered(nodes: Nodes) -> None
     nodes.patch("pve1")
     assert nodes.after().nodes[0].notes == []
     assert trials_ordered(nodes) == [False]
+    assert {job.order.request["kernel_trial"] for job in nodes.jobs if job.kind == "drain"} == {False}
 
 
 def test_plan_says_for_each_node_whether_a_trial_is_possible(nodes: Nodes) -> None:

@@ -140,14 +140,14 @@ def test_a_trial_without_a_result_is_unknown(stage: Stage) -> None:
 
 
 @pytest.mark.parametrize(
-    ("refusal", "without_reboot", "outlook"),
-    [("", False, KernelTrialOutlook()), ("No.", False, KernelTrialOutlook(obstacle="No.")), ("", True, None)],
+    ("refusal", "is_asked", "outlook"),
+    [("", True, KernelTrialOutlook()), ("No.", True, KernelTrialOutlook(obstacle="No.")), ("", False, None)],
 )
 def test_a_check_says_whether_a_trial_is_possible(
-    stage: Stage, refusal: str, without_reboot: bool, outlook: KernelTrialOutlook | None
+    stage: Stage, refusal: str, is_asked: bool, outlook: KernelTrialOutlook | None
 ) -> None:
     reading = ClusterReading(node="pve1", votes=None, gates=[], peers=[], guests=[])
-    spec = DrainSpec(action="check", maintenance_id="m", without_reboot=without_reboot)
+    spec = DrainSpec(action="check", maintenance_id="m", kernel_trial=is_asked)
     job = DrainJob(job_id="d-1", spec=spec, timeout_seconds=60, kernel_trial_refusal=refusal)
     result = with_outlook(JobResult(outcome="ok", reason="", reading=reading), job, stage.machine.node)
     assert result.reading == replace(reading, kernel_trial=outlook)
