@@ -13,6 +13,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol import verdict as verdicts
+from nanny_ops.protocol.logic import trial_text
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest, MaintenanceState, NodeState, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH, parse_stamp
@@ -79,21 +80,21 @@ class MaintenanceRun:
         node.step, self.progress.child_id, self.progress.retry_at = step, "", EPOCH
         self.progress.removals = []
 
-    def set_state(self, state: MaintenanceState, event: str, reason: str) -> None:
+    def set_state(self, state: MaintenanceState, event: str, reason: str, failed_id: str = "") -> None:
         """Change the state; a cluster in which nothing is changed is released."""
-        self.progress.state, self.reason = state, reason
+        self.progress.state, self.progress.failed_id, self.reason = state, failed_id, reason
         self.progress.waiting_since, self.progress.retry_at, self.progress.start = None, EPOCH, ""
         if not any(node.drained for node in self.progress.nodes):
             self.progress.scope = ""
         left = last_seen.left(self.tx, self.progress.nodes) if state in ("halted", "paused") else []
         self.emit(event, self.node, reason=" ".join([reason, *left]))
 
-    def halt(self, node: MaintenanceNode, reason: str) -> None:
+    def halt(self, node: MaintenanceNode, reason: str, failed_id: str = "") -> None:
         """Stop until a user resumes or aborts; a dry run records the reason and continues with the next node."""
         if self.dry:
             self.finish_node(node, "failed", reason)
         else:
-            self.set_state("halted", "halted", f"{node.name}, while {ACTIVITY[node.step]}: {reason}")
+            self.set_state("halted", "halted", f"{node.name}, while {ACTIVITY[node.step]}: {reason}", failed_id)
 
     def finish_node(self, node: MaintenanceNode, state: NodeState, reason: str) -> None:
         """End the work on a node and release its cluster."""
@@ -106,9 +107,10 @@ class MaintenanceRun:
         self.emit("node_done", node, node_state=state, reason=reason)
 
     def end(self, outcome: Outcome, reason: str) -> None:
-        """End the order and skip the remaining nodes; the reason names unplanned downtime and untested starts."""
+        """End the order and skip the remaining nodes; the reason names downtime, omitted trials and untested starts."""
         nodes = self.progress.nodes
-        reason = " ".join([reason, *maintenance_plan.downtime(nodes), *guest_start.untested(nodes)])
+        remarks = [*maintenance_plan.downtime(nodes), *trial_text.omitted(nodes), *guest_start.untested(nodes)]
+        reason = " ".join([reason, *remarks])
         for node in nodes:
             if node.state in ("pending", "running"):
                 node.state = "failed" if node.drained else "skipped"

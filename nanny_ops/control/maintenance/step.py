@@ -228,7 +228,7 @@ def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrde
         run.go(node, "check")
     else:
         reason = trial.halt_reason(run, child) or child.reason
-        run.halt(node, f"{reason} The task {child.id} ended as {child.outcome}.".strip())
+        run.halt(node, f"{reason} The task {child.id} ended as {child.outcome}.".strip(), child.id)
 
 
 def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:

@@ -33,11 +33,9 @@ def plan(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) ->
     if not run.request.kernel_trial or node.rebooted:
         return
     is_supported = KERNEL_TRIAL in maintenance_order.agent_of(run, node).features
-    node.trial_outlook = outlook = reading.kernel_trial if is_supported else KernelTrialOutlook(obstacle=OLD_AGENT)
-    if outlook is None:
-        _set_note(node, UNKNOWN)
-    else:
-        _set_note(node, phrases.sentences([IMPOSSIBLE, outlook.obstacle]) if outlook.obstacle else POSSIBLE)
+    outlook = reading.kernel_trial if is_supported else KernelTrialOutlook(obstacle=OLD_AGENT)
+    _replace_note(node, _planned(outlook))
+    node.trial_outlook = outlook
 
 
 def is_due(run: MaintenanceRun, node: MaintenanceNode, installed: str) -> bool:
@@ -51,7 +49,7 @@ def note_result(node: MaintenanceNode, order: StoredOrder) -> None:
     if (trial := kernel.trial_of(order)) is None:
         return
     node.trial = trial
-    _set_note(node, "" if trial.is_unconfirmed else trial_text.describe(trial))
+    _replace_note(node, "" if trial.is_unconfirmed else trial_text.describe(trial))
     node.rebooted = node.rebooted or trial.is_unconfirmed
 
 
@@ -77,7 +75,13 @@ def warnings(nodes: list[MaintenanceNode]) -> list[str]:
     return found
 
 
-def _set_note(node: MaintenanceNode, text: str) -> None:
-    """Replace the plan's note on the trial, which a later reading or the result has outdated."""
-    others = [note for note in node.notes if not note.startswith((POSSIBLE, IMPOSSIBLE, UNKNOWN))]
+def _planned(outlook: KernelTrialOutlook | None) -> str:
+    if outlook is None:
+        return UNKNOWN
+    return phrases.sentences([IMPOSSIBLE, outlook.obstacle]) if outlook.obstacle else POSSIBLE
+
+
+def _replace_note(node: MaintenanceNode, text: str) -> None:
+    """Replace the note on the node's stored outlook, which a later reading or the result has outdated."""
+    others = [note for note in node.notes if note not in (_planned(node.trial_outlook), text)]
     node.notes = [*others, text] if text else others

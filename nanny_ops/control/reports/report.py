@@ -1,6 +1,6 @@
 """A report in full, and its summary. In both, a target with a failure has one item."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
 
@@ -43,7 +43,8 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.finding import Finding, headline
-from nanny_ops.protocol.logic import not_running
+from nanny_ops.protocol.logic import not_running, trial_text
+from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.report import (
@@ -187,14 +188,14 @@ def _gather(
         pinned=_pinned(tx, subject.team_id),
         findings=[list(found) for found in finding_service.by_kind(findings).values()],
         unknown=[
-            *_untested_starts(subject),
+            *_of_nodes(subject, guest_start.untested),
             *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
             *observed.weak_symptoms(tx, subject.team_id),
             *observed.unread(tx, subject.team_id),
             *images.unchecked(tx, children, rows),
             *applications.left(status.get((item.target, item.name)) for item in without_updaters),
         ],
-        coverage=list(coverage.items(tx, subject, cautions, rows)),
+        coverage=[*_of_nodes(subject, trial_text.omitted), *coverage.items(tx, subject, cautions, rows)],
         already_failed=coverage.already_failed(cautions),
         outlook=list(_outlook(tx, subject, _zone(tx, subject))),
     )
@@ -368,10 +369,11 @@ def _not_running(targets: Sequence[ReportTarget], status: Status) -> Iterator[Re
             yield ReportItem(name=item.name, tone="warn").with_record(record)
 
 
-def _untested_starts(subject: Subject) -> list[ReportItem]:
+def _of_nodes(subject: Subject, describe: Callable[[list[MaintenanceNode]], list[str]]) -> list[ReportItem]:
+    """Return an item for each sentence on the nodes of a maintenance."""
     if subject.parent is None or subject.parent.kind != "maintenance":
         return []
-    return [ReportItem(name=text) for text in guest_start.untested(maintenance_store.progress_of(subject.parent).nodes)]
+    return [ReportItem(name=text) for text in describe(maintenance_store.progress_of(subject.parent).nodes)]
 
 
 def _removed_snapshots(tx: Tx, subject: Subject) -> list[ReportItem]:

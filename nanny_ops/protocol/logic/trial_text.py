@@ -1,6 +1,7 @@
 """The words for the result of a kernel's trial boot, for the verdict of a node and for messages."""
 
 from nanny_ops.protocol.kernel_trial import KernelTrial
+from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.plural import first_of
@@ -43,6 +44,22 @@ def describe(trial: KernelTrial) -> str:
         case _:
             facts = [f"The kernel {new} did not finish its trial boot", _running(trial)]
     return phrases.sentences([*facts, trial.note])
+
+
+def omitted(nodes: list[MaintenanceNode]) -> list[str]:
+    """Return a sentence for each node that was rebooted without the trial boot that was asked for, with the reason."""
+    return [
+        phrases.sentences([f"The node {node.name} was rebooted without a trial boot", why])
+        for node in nodes
+        if node.rebooted and (why := _obstacle(node))
+    ]
+
+
+def _obstacle(node: MaintenanceNode) -> str:
+    """Return why a node's reboot was no trial; an agent before 0.9.0 reports no result, so the plan tells."""
+    if node.trial is not None:
+        return node.trial.note if node.trial.state == "not_possible" else ""
+    return node.trial_outlook.obstacle if node.trial_outlook else ""
 
 
 def _running(trial: KernelTrial) -> str:

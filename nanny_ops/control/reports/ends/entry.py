@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation, status_update
@@ -194,9 +195,12 @@ def _causes_of_halt(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -
         return set()
     if parent.kind == "rollout":
         return {target.name for target in rollout_halt.causes(tx, parent.id)}
+    if parent.kind != "maintenance" or subject.state != "halted":
+        return set()
     # A maintenance also halts for a migration or a cluster check, which the item of the node does not describe.
+    failed_id = maintenance_store.progress_of(parent).failed_id
     failed = [item for item in targets if item.order_id and verdict_of(item).is_at_least("failed")]
-    return {item.name for item in failed if subject.state == "halted" and item.order_id in parent.reason}
+    return {item.name for item in failed if item.order_id == failed_id}
 
 
 def _was_rolled_back(target: ReportTarget) -> bool:

@@ -105,6 +105,30 @@ def test_reboot_without_a_trial_says_why(nodes: Nodes) -> None:
     assert note.isprintable()
 
 
+def test_result_and_report_name_each_node_that_was_rebooted_without_a_trial(nodes: Nodes) -> None:
+    make_older(nodes, "pve2")
+    nodes.machines["pve1"].trial = replace(CONFIRMED, state="not_possible", note="A kernel is pinned.")
+    nodes.machines["pve3"].trial = replace(CONFIRMED, note="A pin could not be removed.")
+    nodes.patch("pve1", "pve2", "pve3", kernel_trial=True)
+    nodes.later(200, lambda tx: [agent_store.change(tx, name, kernel_version=NEW) for name in ("pve1", "pve3")])
+    ended = nodes.after()
+    assert ended.outcome == "ok"
+    for text in (ended.reason, str(report_of(nodes).summary)):
+        assert "The node pve1 was rebooted without a trial boot. A kernel is pinned." in text
+        assert f"The node pve2 was rebooted without a trial boot. {trial.OLD_AGENT}" in text
+        assert "pve3 was rebooted without" not in text
+
+
+def test_a_later_reading_replaces_the_note_of_a_drained_node(nodes: Nodes) -> None:
+    nodes.patch("pve1", kernel_trial=True)
+    nodes.reach("evacuate")
+    nodes.do("pause")
+    assert trial.POSSIBLE in nodes.after().nodes[0].notes
+    nodes.cluster.trial_obstacles["pve1"] = "A kernel is pinned."
+    nodes.do("resume")
+    assert nodes.after().nodes[0].notes == [f"{trial.IMPOSSIBLE} A kernel is pinned."]
+
+
 @pytest.mark.parametrize(("result", "code", "words"), UNCONFIRMED)
 def test_unconfirmed_trial_halts_before_the_next_node(nodes: Nodes, result: KernelTrial, code: str, words: str) -> None:
     start(nodes, result)
