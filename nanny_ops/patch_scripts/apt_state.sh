@@ -90,10 +90,10 @@ repair_dependencies() { # unmet dependencies; on failure sets "broken" to the me
     if $dry_run; then
         simulated "$work/simulation" | awk -F '\t' '{ print ($3 == "" ? $1 "-" : $1 "=" $3) }' >"$work/solution"
         echo 'APT::Get::Fix-Broken "true";' | tee -a "$work/plain.conf" >>"$work/apt.conf"
-        broken="$1. Order with --repair to repair this first: ${remedy:-nothing to install or remove}."
+        broken="$1. Patch with --repair to repair this first: ${remedy:-nothing to install or remove}."
         return 1
     fi
-    broken="$1. No package can be upgraded before that is repaired. Order with --repair to do so: ${remedy:-nothing to install or remove}."
+    broken="$1. No package can be upgraded before that is repaired. Patch with --repair to do so: ${remedy:-nothing to install or remove}."
     $repair || return 1
     simulated "$work/simulation" >"$work/planned"
     note changed
@@ -113,9 +113,9 @@ check_damage() {
         damage=''
         return
     fi
-    sentence="dpkg was interrupted: $damage. No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
+    sentence="dpkg was interrupted: $damage. No package can be upgraded before 'dpkg --configure -a' has run; patch with --repair to run it."
     if $dry_run && is_only_unconfigured; then
-        sentence="dpkg was interrupted: $damage. Only a patch with a health check tries the other updates before 'dpkg --configure -a' has run; order with --repair to run it."
+        sentence="dpkg was interrupted: $damage. Only a patch with a health check tries the other updates before 'dpkg --configure -a' has run; patch with --repair to run it."
     fi
     if $dry_run; then return; fi
     if $repair; then

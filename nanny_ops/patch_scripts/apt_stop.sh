@@ -192,7 +192,7 @@ report_stuck() {
         return 1
     fi
     note interrupted what "$left" repaired: false known: true
-    remedy='A newer version may repair that; or remove the cause, and order with --repair.'
+    remedy='A newer version may repair that; or remove the cause, and patch with --repair.'
     if $is_stuck_unexpected; then
         partly="${partly:+$partly; }an earlier installation is unfinished: $left$(describe_cause "$work/errors"). $remedy"
     else

@@ -102,7 +102,7 @@ cut_short() {
     else
         note interrupted what "$what" repaired: false
         # With --repair a dry run can still list the upgrades after the repair.
-        $repair || fail 6 "$what. Order with --repair to repair it first."
+        $repair || fail 6 "$what. Patch with --repair to repair it first."
     fi
 }
 

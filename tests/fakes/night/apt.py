@@ -318,7 +318,7 @@ class Apt:
 
     def _quarantine(self, damage: str, listed: list[str]) -> None:
         self._note("ended", how="quarantined")
-        advice = "No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
+        advice = "No package can be upgraded before 'dpkg --configure -a' has run; patch with --repair to run it."
         self._exit(6, f"dpkg was interrupted: {damage}. {advice}", listed)
 
     def _leave(self, name: str, why: str, **obstacles: str) -> None:
