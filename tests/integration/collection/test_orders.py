@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ import pytest
 
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
+from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.integration.control.listener import deliver
 from tests.support.event_source import load_source
 from tests.support.processes import TIME_LIMIT
@@ -110,6 +112,16 @@ def test_failed_order_fails_the_task_with_its_reason(ansible: Ansible, worker: W
     assert result["record"] == result["order"]["record"]
     assert "\n  Failure: " in result["msg"]
     assert "no room on /var" in result["msg"].lower()
+
+
+def test_result_names_a_guest_that_was_given_by_its_vmid(ansible: Ansible, worker: Worker) -> None:
+    report = {"at": datetime.now(UTC).isoformat(), "node": "pve1", "nodes": [{**NODE, "name": "pve1"}], "guests": [104]}
+    report["cluster"] = {**CLUSTER, "nodes": 1, "guests": [104]}
+    report["lxc"] = [{**LXC, "name": "shop", "vmid": 104, "lxc_id": "lxc/104", "node": "pve1"}]
+    worker.agent.client.post("/api/proxmox/inventory", json=report).raise_for_status()
+    run = ansible.play([task("tried", "order", check=True, agent_id=worker.agent.id, vmid=104)])
+    assert run.code == 0, run.said
+    assert run["tried"].result["msg"].startswith("shop: ")
 
 
 def test_the_source_of_events_misses_and_repeats_nothing(

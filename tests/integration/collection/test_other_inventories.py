@@ -84,6 +84,15 @@ def test_check_mode_asks_for_a_dry_run_of_the_guest(ansible: Ansible) -> None:
     assert '"status": 422' in printed
 
 
+def test_patch_shows_a_token_error_no_more_often_than_any_failed_task(ansible: Ansible) -> None:
+    (ansible.home / "hosts.json").write_text(json.dumps({"debian": {"hosts": WEB}}))
+    (ansible.home / "token.json").write_text("broken")
+    argv = ("ansible-playbook", "-i", str(ansible.home / "hosts.json"), "nanny.ops.patch", "-e", "careful=true")
+    done = replace(ansible, url="", token="").program(*argv, NANNY_TOKEN_FILE=str(ansible.home / "token.json"))
+    assert done.returncode == 2
+    assert (done.stdout + done.stderr).count("is not JSON") in (1, 2)  # ansible-core 2.19 prints each failure twice
+
+
 @pytest.mark.parametrize("hosts", [{"pve1": {}, "printer": {}}, {}])
 def test_patch_fails_without_a_guest(ansible: Ansible, hosts: dict[str, Any]) -> None:
     code, printed = run(ansible, hosts, "nanny.ops.patch", "-e", "careful=true")

@@ -3,6 +3,7 @@
 from unittest.mock import Mock
 
 import pytest
+from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
 from ansible_collections.nanny.ops.plugins.modules import order, rollout
 
 from nanny_ops.protocol.logic import careful
@@ -14,7 +15,7 @@ ENDED: dict[str, object] = {"id": "p", "mode": "apply", "outcome": "ok", "target
 def test_an_order_warns_and_succeeds(cause: str) -> None:
     module = Mock(params={"output": False})
     ended = ENDED | {"package_list": [], "unprotected": cause}
-    order._to_result(module, Mock(), ended, known=False)
+    order._to_result(module, Mock(every=Mock(return_value=[])), ended, known=False)
     said = [call.args[0] for call in module.warn.call_args_list]
     assert said == [f"The target was patched without a snapshot or backup: {cause}"] * bool(cause)
     module.fail_json.assert_not_called()
@@ -46,6 +47,7 @@ def test_order_and_rollout_warn_if_no_protection_is_asked_for(given: dict[str, s
 def test_order_and_rollout_warn_of_a_guest_that_is_left_broken() -> None:
     module, plane = Mock(params={"output": False, "wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
     ended = ENDED | {"condition": {"state": "needs_repair"}}
+    plane.every.side_effect = ControlPlaneError("The guests cannot be read.")
     order._to_result(module, plane, ended, known=False)
     plane.ask.return_value = {"state": "completed", "outcome": "ok", "request": {}, "to_repair": ["db1"]}
     rollout._wait(module, plane, {"rollout": {"id": "r"}})

@@ -41,3 +41,8 @@ def test_including_a_shared_file_twice_is_rejected(tmp_path, monkeypatch):
 
 def test_scripts_are_files_that_anyone_may_read():
     assert all(stat.S_IMODE((FOLDER / script).stat().st_mode) & 0o444 == 0o444 for script in scripts())
+
+
+@pytest.mark.parametrize("script", scripts())
+def test_advice_to_repair_does_not_use_the_former_word_for_a_task(script):
+    assert b"order with --" not in assembled(script).lower()

@@ -89,11 +89,12 @@ def test_lost_service_is_shown_by_api_console_cli_and_collection(
 
     module, plane = Mock(params={"output": False, "wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
     plane.ask.return_value = {"state": "completed", "request": {}, "outcome": "ok", "lost": 2}
+    plane.every.return_value = [{"name": "other", "agent_id": "far"}, {"name": "shop", "agent_id": order["agent_id"]}]
     order_module._to_result(module, plane, order, known=False)
     rollout_module._wait(module, plane, {"rollout": {"id": "r"}})
     assert [call.args[0] for call in module.warn.call_args_list] == [
         f"Failure after the patch: {GONE['text']}.",
-        "The target lxc:100 needs repair; run 'nanny-ops status'.",
+        "The target shop needs repair; run 'nanny-ops status'.",
         "Targets with a failed service after the patch: 2.",
     ]
     module.fail_json.assert_not_called()

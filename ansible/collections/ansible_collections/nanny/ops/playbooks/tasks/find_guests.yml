@@ -9,7 +9,11 @@
 
 - name: Find each host among the guests  # noqa: run-once[task]
   ansible.builtin.set_fact:
-    patch_matches: "{{ dict(ansible_play_batch | zip(query('nanny.ops.guest', *ansible_play_batch, **patch_plane))) }}"
+    patch_matches: "{{ dict(ansible_play_batch | zip(item)) }}"
+  # A loop of one item: in an argument, Ansible would repeat the lookup's error in a long chain of causes.
+  loop: "{{ [query('nanny.ops.guest', *ansible_play_batch, **patch_plane)] }}"
+  loop_control:
+    label: all hosts
   run_once: true
 
 - name: Report why the host is skipped

@@ -68,10 +68,22 @@ def has_ended(operation):
     return operation["status"] not in OPEN
 
 
-def result_of(options, task, reason):
+def name_of(plane, options, task):
+    """Return the name of a task's guest or host; its target, such as ``lxc:101``, if the name is unknown."""
+    if task["target"] == "host":
+        return options.get("hostname") or task["target"]
+    if options.get("guest") and not options["guest"].isdecimal():
+        return options["guest"]
+    try:
+        rows = plane.every("guests", vmid=task["target"].partition(":")[2])
+    except ControlPlaneError:  # this must not hide the result of the task
+        return task["target"]
+    return next((row["name"] for row in rows if row["agent_id"] == task["agent_id"]), "") or task["target"]
+
+
+def result_of(name, task, reason):
     """Return ``record`` and ``msg`` for a finished patch or reboot; ``reason`` is shown if it has no record."""
     fallback = "The task %s ended as %s. %s" % (task["id"], task["outcome"], reason)
-    name = options.get("hostname" if task["target"] == "host" else "guest") or task["target"]
     return record_result(name, task, fallback.strip())
 
 

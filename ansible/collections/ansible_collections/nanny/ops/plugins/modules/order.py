@@ -228,6 +228,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.order import (
     body_of,
     diff_of,
     has_ended,
+    name_of,
     result_of,
     target_of,
     wait,
@@ -308,7 +309,8 @@ def _to_result(module, plane, order, known):
     done = bool(order.get("package_list"))
     changed = done and (order["mode"] == "apply" or module.check_mode) if "mode" in order else True
     reason = order["reason" if "mode" in order else "explanation"]  # a reboot's ``reason`` is why it was requested
-    result = {"changed": changed and not known, **_returned(order), **result_of(module.params, order, reason)}
+    name = name_of(plane, module.params, order)
+    result = {"changed": changed and not known, **_returned(order), **result_of(name, order, reason)}
     if "mode" in order:
         result["diff"] = diff_of(order)
         result.update(_output(module, plane, order["id"]))
@@ -320,7 +322,7 @@ def _to_result(module, plane, order, known):
         if change.get("lost"):
             module.warn("Failure after the patch: %s." % change.get("text"))
     if (order.get("condition") or {}).get("state") == "needs_repair":
-        module.warn("The target %s needs repair; run 'nanny-ops status'." % order["target"])
+        module.warn("The target %s needs repair; run 'nanny-ops status'." % name)
     verdict = order.get("verdict") or {}
     if order["outcome"] in GOOD and verdict.get("level") == "unknown":
         module.warn("The health of the target is unknown. %s" % order["verdict"]["reasons"][0]["detail"])

@@ -120,6 +120,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.order import (
     body_of,
     diff_of,
     has_ended,
+    name_of,
     result_of,
     target_of,
     wait,
@@ -156,11 +157,11 @@ def work(module, plane):
         "order": order,
         "readiness": report.get("readiness"),
         "to_do": report.get("to_do", []),
-        **result_of(module.params, order, order["reason"]),
+        **result_of(name_of(plane, module.params, order), order, order["reason"]),
     }
     for warning in order.get("warnings") or ():
         module.warn(warning)
-    _require_good(module, order, result)
+    _require_good(module, plane, order, result)
     for check in result["to_do"]:
         module.warn("Manual step after the upgrade: %s %s" % (check["text"], check["remedy"]))
     if order["verdict"]["level"] not in ("success", "warning"):
@@ -174,7 +175,7 @@ def _check(module, plane, target):
     order = _wait(module, plane, lambda: plane.ask("order", order_id=placed["id"]))
     readiness = (order["result"] or {}).get("readiness")
     result = {"changed": False, "order": order, "readiness": readiness}
-    _require_good(module, order, result)
+    _require_good(module, plane, order, result)
     if (readiness["distribution"], readiness["release"]) == ("debian", "13"):
         return result
     overrides = module.params["overrides"] or ()
@@ -195,9 +196,9 @@ def _wait(module, plane, poll):
     return order
 
 
-def _require_good(module, order, result):
+def _require_good(module, plane, order, result):
     if order["outcome"] not in GOOD:
-        module.fail_json(**{**result, **result_of(module.params, order, order["reason"])})
+        module.fail_json(**{**result, **result_of(name_of(plane, module.params, order), order, order["reason"])})
 
 
 def main():
