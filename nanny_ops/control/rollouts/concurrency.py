@@ -1,4 +1,4 @@
-"""Which further targets of a ring may get an order now.
+"""Which further targets of a ring may get an order now, and which of them go first.
 
 A try on a clone takes no room, and a patch that only watches its services makes room for another.
 """
@@ -6,6 +6,7 @@ A try on a clone takes no room, and a patch that only watches its services makes
 from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
+from math import ceil
 from sys import intern
 from typing import NamedTuple
 
@@ -31,8 +32,9 @@ _MAX_KEPT = 16
 class _Demand(NamedTuple):
     """What the plan of a target says about the room that it takes."""
 
-    storages: Sequence[str]
+    storages: tuple[str, ...]
     updates: tuple[str, ...]
+    was_missed: bool
 
 
 #: By the ID of the rollout and the hash of its plan, in the order of its targets.
@@ -57,6 +59,10 @@ class Room:
         self._ring = Limit("ring", "", "", width)
         self._taken = Counter[Limit]()
         self._watched = Counter[Limit]()
+
+    def in_order(self, waiting: Sequence[Target]) -> Sequence[Target]:
+        """Return targets, given in the order of the plan, in the order in which they get room."""
+        return waiting
 
     def admits(self, target: Target) -> bool:
         """Return whether a target may get its next order; ask in the order of starting."""
@@ -90,8 +96,28 @@ class WideningRoom(Room):
         self._bounds = order_capacity.stored_bounds(run.tx)
         self._demands = _demands(run)
         self._passed_over: set[TargetId] = set()
+        self._known_limits: dict[tuple[str, str, tuple[str, ...]], list[Limit]] = {}
         #: The positions of the targets that are getting their updates, or have yet to be found healthy with them.
         self._under_way = rollout_store.awaiting_verdict(run.tx, run.order.id)
+
+    def in_order(self, waiting: Sequence[Target]) -> Sequence[Target]:
+        """Return the missed targets, and then those whose node or storage needs the most rounds from them on.
+
+        The plan is ordered by VMID. Where nodes have ranges of VMIDs, that order would leave the last nodes to work
+        alone, far below the limit of the cluster. The plan itself must not depend on nodes, since guests migrate.
+        """
+        queued = Counter[Limit]()
+        rounds: dict[int, int] = {}
+        missed = [target for target in waiting if self._demands[target.position].was_missed]
+        others = [target for target in waiting if not self._demands[target.position].was_missed]
+        for target in reversed(others):
+            longest = 0.0
+            for limit in self._limits(target):
+                if limit.kind in {"node", "storage"}:
+                    queued[limit] += 1
+                    longest = max(longest, queued[limit] / limit.size)
+            rounds[target.position] = ceil(longest)
+        return [*missed, *sorted(others, key=lambda target: -rounds[target.position])]
 
     def admits(self, target: Target) -> bool:
         """Return whether a target may get its next order; ask in the order of starting."""
@@ -106,7 +132,11 @@ class WideningRoom(Room):
         self._under_way.add(target.position)
 
     def _limits(self, target: Target) -> list[Limit]:
-        return [self._ring, *limits.of(target, self._demands[target.position].storages, self._bounds)]
+        storages = self._demands[target.position].storages
+        key = target.scope, target.node, storages
+        if key not in self._known_limits:  # each step asks for all waiting targets
+            self._known_limits[key] = [self._ring, *limits.of(target, storages, self._bounds)]
+        return self._known_limits[key]
 
     def _may_begin(self, target: Target) -> bool:
         """Keep a client behind its server, and an update that no target has passed to the ring's first width."""
@@ -129,7 +159,7 @@ def _demands(run: Run) -> list[_Demand]:
     found = _kept.get(key)
     if found is None:
         entries = rollout_plan.load(run.tx, run.progress, run.request).entries
-        found = [_Demand(planned.storages, _updates(planned)) for _, planned in entries]
+        found = [_Demand(tuple(planned.storages), _updates(planned), planned.was_missed) for _, planned in entries]
         if len(_kept) >= _MAX_KEPT:
             _kept.clear()
         _kept[key] = found

@@ -267,7 +267,8 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
         [max(span.start, now) for span in window.upcoming(tx, progress, now, 1)],
     )
     for row, machine in sorted(todo, key=lambda pair: pair[0].scope):
-        plan.entries[row.position] = (row, planner.plan(machine, row.ring, row.position)[1])
+        _, planned = planner.plan(machine, row.ring, row.position)
+        plan.entries[row.position] = (row, replace(planned, was_missed=plan.entries[row.position][1].was_missed))
     return plan
 
 

@@ -151,8 +151,6 @@ def _ready(run: Run, fleet: Availability) -> list[Target]:
             _start_urgent(run, fleet, target)
         else:
             ready.append(target)
-    if len(ready) > 1:  # servers first; the gate keeps their clients waiting only while they are at work
-        ready.sort(key=lambda target: fleet.dependencies.level(target.place))
     return ready
 
 
@@ -257,7 +255,7 @@ def _start_in_turn(
     room = concurrency.of(run, fleet)
     first_wait = ""
     is_crowded = False
-    for target, is_try in _in_turn(run, ready):
+    for target, is_try in _in_turn(run, fleet, room.in_order(ready)):
         if not (is_try or room.admits(target)):
             is_crowded = True
             continue
@@ -282,17 +280,19 @@ def _start_in_turn(
     return min(current.end, run.now + (AGAIN if first_wait else AGAIN_FOR_WINDOW))
 
 
-def _in_turn(run: Run, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
+def _in_turn(run: Run, fleet: Availability, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
     """Return targets in the order of starting, each with whether its next order is a try on a clone.
 
     Patched targets go first, so that no reboot waits for the rest of the ring. Those that were locked or incomplete
-    go last. A try comes after the patches, since a rehearsed one would have to wait for it.
+    go last. A try comes after the patches, since a rehearsed one would have to wait for it. Servers come before
+    their clients, which the gate keeps waiting only while a server is at work.
     """
 
-    def turn(entry: tuple[Target, bool]) -> tuple[bool, bool, bool]:
+    def turn(entry: tuple[Target, bool]) -> tuple[bool, bool, bool, int]:
         target, is_try = entry
         is_repeated = target.search is not None and not target.search.is_search
-        return target.step == "patch", lock.is_waiting(target) or is_repeated, is_try
+        level = fleet.dependencies.level(target.place) if len(ready) > 1 else 0
+        return target.step == "patch", lock.is_waiting(target) or is_repeated, is_try, level
 
     return sorted(((target, is_on_clone(run, target)) for target in ready), key=turn)
 

@@ -2,7 +2,8 @@
 
 from collections import Counter
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
+from string import ascii_lowercase
 from types import SimpleNamespace
 from typing import Any
 
@@ -19,6 +20,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
 from tests.unit.control.rollouts.stored_run import Orders, target
 from tests.unit.control.rollouts.test_clients import learn
@@ -104,6 +106,63 @@ def test_a_client_does_not_overtake_a_server_that_waits_for_its_node(seven: Simu
     assert seven.begun() == list("acb")
 
 
+def in_ranges(database: Database, now: datetime, *sizes: int) -> SimulatedFleet:
+    """Return a cluster whose nodes have so many guests, with one range of VMIDs each; the guests are a, b and so on."""
+    fleet = SimulatedFleet(database, now)
+    nodes = [f"pve{number}" for number, size in enumerate(sizes, 1) for _ in range(size)]
+    fleet.add_cluster("lab", sorted(set(nodes)), dict.fromkeys(ascii_lowercase[: len(nodes)], ""))
+    for name, node in zip(ascii_lowercase, nodes, strict=False):
+        fleet.machines[name].node = node
+        fleet.report(name, node=node, reported_by=node)
+    return fleet
+
+
+@pytest.mark.parametrize(
+    ("sizes", "node_limit", "begun"),
+    [((4, 4, 4), 1, [2] * 6), ((4, 4, 4), 2, [4] * 3), ((2, 2, 4), 1, [2] * 4)],
+    ids=["equal nodes", "two per node", "the last node is the largest"],
+)
+def test_no_node_is_left_to_work_alone_at_the_end(
+    database: Database, now: datetime, sizes: tuple[int, ...], node_limit: int, begun: list[int]
+) -> None:
+    fleet = in_ranges(database, now, *sizes)
+    configure(fleet, patch_node_limit=node_limit, patch_cluster_limit=2 * node_limit)
+    fleet.start(rings=FROM_SIX)
+    fleet.run(600)
+    assert rounds(fleet) == begun
+
+
+@pytest.mark.parametrize(("ring", "node_limit"), [({"concurrency": 1}, 1), (FROM_ONE[0], 4)])
+def test_the_order_of_vmids_stays_in_a_fixed_ring_and_on_nodes_that_need_one_round(
+    database: Database, now: datetime, ring: dict[str, Any], node_limit: int
+) -> None:
+    fleet = in_ranges(database, now, 1, 3)
+    configure(fleet, patch_node_limit=node_limit, patch_cluster_limit=1)
+    fleet.start(rings=[ring])
+    fleet.run(600)
+    assert fleet.begun() == list("abcd")
+
+
+def test_a_server_goes_before_its_client_on_a_fuller_node(database: Database, now: datetime) -> None:
+    fleet = in_ranges(database, now, 1, 3)
+    learn(fleet, b="a")
+    configure(fleet, patch_node_limit=1, patch_cluster_limit=1)
+    fleet.start(rings=FROM_ONE)
+    fleet.run(600)
+    assert fleet.begun() == list("cadb")
+
+
+def test_a_missed_guest_goes_before_those_of_a_fuller_node(database: Database, now: datetime) -> None:
+    fleet = in_ranges(database, now, 1, 3)
+    configure(fleet, patch_node_limit=1, patch_cluster_limit=1)
+    for machine in fleet.by_vmid.values():
+        machine.seconds = 480
+    for _ in range(2):  # each has time for one guest
+        fleet.start(careful=True, rings=FROM_ONE, until=stamp(fleet.now + timedelta(seconds=700)))
+        fleet.run(800)
+    assert fleet.begun() == list("ba")
+
+
 def test_a_careful_schedule_widens_the_rings_without_a_concurrency() -> None:
     rings = careful.schedule({"rings": [{"percent": 10, "concurrency": 4}, {"percent": 50, "widen": False}, {}]})
     assert [ring.get("widen") for ring in rings["rings"]] == [None, False, True]
@@ -146,6 +205,7 @@ def planned(words: list[str]) -> SimpleNamespace:
         image_updates=[word for word in words if word == "image"],
         application_updates=[word for word in words if word == "updater"],
         storages=[word for word in words if word.startswith("@")],
+        was_missed=False,
     )
 
 
