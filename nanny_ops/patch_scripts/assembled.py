@@ -1,6 +1,7 @@
 """Assemble patch scripts to single files, with their shared parts included."""
 
 import re
+from functools import cache
 from pathlib import Path
 
 FOLDER = Path(__file__).parent
@@ -72,6 +73,7 @@ def kernel_script() -> str:
     return _boot_script('running=$(uname -r) boot_kernels=$(installed_kernels); check_installed_kernel "$1"')
 
 
+@cache  # each look at a target sends it
 def _boot_script(check: str) -> str:
     in_container = _common_function("in_container")
     parts = ("next_boot.sh", "boot_loader.sh", "boot_devices.sh", "boot_network.sh")
