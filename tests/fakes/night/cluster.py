@@ -43,6 +43,7 @@ TEMPLATE = f"{BACKUPS}:vztmpl/debian-13-standard_13.1-2_amd64.tar.zst"
 #: Megabytes of memory with which no guest starts.
 _TOO_MUCH = 4_000_000
 _HA_MANAGER = "HA manager"
+_LIST_GUESTS = ("GET", "cluster/resources", {"type": "vm"})
 
 
 class NightCluster:
@@ -311,6 +312,16 @@ class Client:
     def ask(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
         """Return the data of a call. Raises ProxmoxError."""
         self.cluster.stage.check_alive()
+        process = self.cluster.stage.process
+        if process is not None and method != "GET":
+            process.guest_list = None
+        if process is None or (method, path, parameters) != _LIST_GUESTS:
+            return self._send(method, path, parameters)
+        if process.guest_list is None:  # a job asks before each step, and the answer grows with the cluster
+            process.guest_list = self._send(method, path, parameters)
+        return process.guest_list
+
+    def _send(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
         headers = {"authorization": f"PVEAPIToken={ADMIN}=secret"}
         target = f"/api2/json/{quote(path, safe='/:@!')}"
         if method == "POST":  # scripts take long to encode as a form

@@ -25,6 +25,8 @@ class Process:
     node: str
     puppet: Puppet
     task: "asyncio.Task[Any]"
+    #: The cluster's list of guests, until the process waits or sends a change; nothing else can alter it.
+    guest_list: Any = None
 
 
 @dataclass
@@ -87,6 +89,7 @@ class Stage:
         process = self.process
         if process is None:  # the agent's own short calls take no time
             return
+        process.guest_list = None
         process.puppet.sleep(seconds)
         self.check_alive()
 

@@ -109,14 +109,15 @@ def _disk(guest: Guest, reading: Reading, node: Node) -> tuple[int, int]:
     if guest.kind == "qemu":
         return 0, guest.disk
     first = next(iter(guest.volumes), None)
+    size = first.size if first else 0
     shares = first is not None and first.form == "subvol" and not first.size
     if guest.behaviour.filesystem is not None:
         used, total = guest.behaviour.filesystem
     elif shares:
         used, total = node.disk_used, node.disk
     else:
-        used, total = guest.disk // 4, guest.disk
-    return (used, total) if reading.running else (0, node.disk if shares else guest.disk)
+        used, total = size // 4, size
+    return (used, total) if reading.running else (0, node.disk if shares else size)
 
 
 def _figures(guest: Guest, reading: Reading, node: Node) -> Row:

@@ -3,12 +3,15 @@
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 #: Settings that name a disk, in order; the first one counts as the boot disk.
 _DISK = re.compile(r"rootfs|mp\d+|(?:scsi|virtio|sata|ide)\d+|efidisk0|tpmstate0")
 _SIZE = re.compile(r"(\d+(?:\.\d+)?)([KMGT]?)")
 _UNIT = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
+#: Parsed settings that are kept; each list of the cluster's resources needs the disks of all guests.
+_CACHED = 8192
 
 
 @dataclass(frozen=True)
@@ -33,13 +36,20 @@ class Volume:
 
 def volumes_of(conf: Mapping[str, Any]) -> list[Volume]:
     """Return the disks of a configuration, the first one first; drives without a disk are none."""
-    volumes = []
-    for key in sorted(conf, key=_rank):
-        if _DISK.fullmatch(key):
-            volid, options = split(str(conf[key]))
-            if options.get("media") != "cdrom" and volid != "none":
-                volumes.append(Volume(key, volid, size_of(options.get("size", "0"))))
-    return volumes
+    return [volume for key in _disk_keys(tuple(conf)) if (volume := _volume(key, str(conf[key])))]
+
+
+@lru_cache(maxsize=_CACHED)
+def _disk_keys(keys: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(sorted(filter(_DISK.fullmatch, keys), key=_rank))
+
+
+@lru_cache(maxsize=_CACHED)
+def _volume(key: str, text: str) -> Volume | None:
+    volid, options = split(text)
+    if options.get("media") == "cdrom" or volid == "none":
+        return None
+    return Volume(key, volid, size_of(options.get("size", "0")))
 
 
 def split(text: str) -> tuple[str, dict[str, str]]:
