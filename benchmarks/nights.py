@@ -113,6 +113,7 @@ def main() -> int:
     parser.add_argument("--untidy", type=int, default=200, help="nights of guests with peculiarities and many updates")
     parser.add_argument("--guests", type=int, help="instead, play one night of so many guests on ten nodes")
     parser.add_argument("--shared-storage", action="store_true", help="put all those guests on one storage")
+    parser.add_argument("--cluster-limit", type=int, help="the setting patch_cluster_limit for those guests")
     parser.add_argument("--hindered", type=int, default=200, help="nights with failing downloads, hooks and the like")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
@@ -127,6 +128,8 @@ def main() -> int:
         return on_release(arguments.release, sys.argv[1:])
     if arguments.guests:
         scenario = draw_fleet(arguments.first_seed, arguments.guests, is_shared=arguments.shared_storage)
+        if arguments.cluster_limit:
+            scenario = replace(scenario, settings={"patch_cluster_limit": arguments.cluster_limit})
         played = play(scenario)
         print_broken(played)
         return show(figures_of_fleet(played), arguments.json)

@@ -29,6 +29,7 @@ from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.machine.supervisor import Supervisor
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
 from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.protocol.logic.progress import WATCH
 from nanny_ops.protocol.patch_report import Step
 from tests.fakes.night.cluster import Client, NightCluster
 from tests.fakes.night.link import Link
@@ -53,7 +54,8 @@ class Node:
         #: The supervisor of each job that has one, by its folder.
         self.supervisors: dict[Path, Process] = {}
         self._starter: Process | None = None
-        self._job_ended = asyncio.Event()
+        #: Set and replaced when a job makes room for another: it ends, or only watches from now on.
+        self._room_made = asyncio.Event()
         self._asked = asyncio.Event()
         self._reader = Reader(Client(cluster, name), str(home), host=name)
         self._context = self._make_context()
@@ -102,8 +104,7 @@ class Node:
         def ended(_task: object) -> None:
             lock.close()
             del self.supervisors[directory]
-            self._job_ended.set()
-            self._job_ended.clear()
+            self._make_room()
 
         self.supervisors[directory] = self.stage.spawn(
             "supervisor", lambda: self._supervise(directory, seal), self.name
@@ -137,11 +138,16 @@ class Node:
         )
 
     async def _sleep(self, seconds: float) -> None:
-        """Sleep; instead of looking at a job each second, the agent is woken by its end."""
+        """Sleep; instead of looking at a job each second, the agent is woken when one makes room."""
+        room_made = self._room_made
         await asyncio.sleep(seconds)
         if seconds == job_operation.POLL and self.supervisors:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self._job_ended.wait(), JOB_LOOK)
+                await asyncio.wait_for(room_made.wait(), JOB_LOOK)
+
+    def _make_room(self) -> None:
+        self._room_made.set()
+        self._room_made = asyncio.Event()
 
     def _supervise(self, directory: Path, seal: str) -> None:
         supervisor = Supervisor(directory, {}, seal, open_journal=self._open_journal)
@@ -153,7 +159,7 @@ class Node:
         pending_start.resume(pending_start.folder_of(self.jobs))
 
     def _open_journal(self, directory: Path, now: Callable[[], datetime]) -> Journal:
-        return _MortalJournal(self.stage, directory, now)
+        return _MortalJournal(self.stage, directory, now, on_watch=self._make_room)
 
     def _hear(self, worker: Worker, event: Event) -> None:
         if event.topic == query_service.TOPIC and event.payload["about"] == "policy":
@@ -195,9 +201,17 @@ class Node:
 class _MortalJournal(Journal):
     """A journal in which a supervisor that was killed ends no step while it unwinds."""
 
-    def __init__(self, stage: Stage, directory: Path, now: Callable[[], datetime]) -> None:
+    def __init__(
+        self, stage: Stage, directory: Path, now: Callable[[], datetime], *, on_watch: Callable[[], None]
+    ) -> None:
         super().__init__(directory, now, sync=lambda _descriptor: None)
         self._stage = stage
+        self._on_watch = on_watch
+
+    def begin(self, step: str) -> None:
+        super().begin(step)
+        if step == WATCH:
+            self._on_watch()
 
     def end(self, step: Step) -> None:
         self._stage.check_alive()

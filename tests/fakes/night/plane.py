@@ -1,7 +1,7 @@
 """The control plane of a simulated night: its own services and loops, without HTTP."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
 from math import inf
@@ -13,6 +13,7 @@ from sqlalchemy import func, select
 from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
@@ -49,13 +50,13 @@ Sweep = Callable[[], Awaitable[None]]
 class Plane:
     """One control plane, which can be killed and started again."""
 
-    def __init__(self, stage: Stage, home: Path, nodes: Collection[str]) -> None:
+    def __init__(self, stage: Stage, home: Path, nodes: Collection[str], settings: Mapping[str, Any]) -> None:
         self.stage = stage
         self._nodes = nodes
         self.database = database.empty()
         self.database.on_commit = self._on_commit
         # The checks for updates are ordered by the play, and no investigation is simulated.
-        self.settings = Settings(data_dir=home, survey_hours=0, investigation_after_patch="off")
+        self.settings = Settings(data_dir=home, survey_hours=0, investigation_after_patch="off", **settings)
         self.mails: list[Message] = []
         #: When the last report was sent, in the seconds of the stage.
         self.reported_at = inf
@@ -69,6 +70,7 @@ class Plane:
         self._logged = asyncio.Event()
         self._hurried = asyncio.Event()
         self._running: list[asyncio.Task[Any]] = []
+        self.database.write_now(lambda tx: runtime_setting.publish(tx, self.settings))
         self.database.write_now(self._enroll)
 
     def agent(self, node: str) -> HostAgent:

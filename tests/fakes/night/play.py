@@ -87,7 +87,7 @@ class _Night:
         self.home = home
         self.stage = Stage(Random(f"night {scenario.seed}"))
         self.cluster = NightCluster(self.stage, scenario)
-        self.plane = Plane(self.stage, home, scenario.nodes)
+        self.plane = Plane(self.stage, home, scenario.nodes, scenario.settings)
         self.nodes: dict[str, Node] = {}
         self.faults = Faults(self.cluster, self.plane, self.nodes)
         self.admin = Admin(self.cluster, self.plane)

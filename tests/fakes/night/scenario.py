@@ -117,6 +117,8 @@ class Scenario:
     plans: tuple[GuestPlan, ...] = field(default=GUESTS, repr=False)
     #: Seconds for which a script that installs runs at least.
     patch_seconds: float = 0.0
+    #: The settings of the control plane that the admin has changed.
+    settings: dict[str, int] = field(default_factory=dict, repr=False)
 
     @property
     def has_updaters(self) -> bool:
