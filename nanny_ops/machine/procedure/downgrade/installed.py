@@ -20,7 +20,10 @@ native=$(dpkg --print-architecture) || exit
 rows=$(dpkg-query -W -f '${Package}:${Architecture} ${db:Status-Status} ${Version}\\n' -- "$@")
 [ $? -le 1 ] && printf '%s\\n' "$rows" | sed "s/:all / /; s/:$native / /"
 """
-_CHECKSUMS = 'cd "$1" && grep -H "" ./*/*.deb.sha256'
+_CHECKSUMS = """
+set -- "$1"/*/*.deb.sha256
+[ ! -e "$1" ] || grep -H "" "$@" || [ $? = 1 ]
+"""
 _CHECKSUM_ROW = re.compile(r"/([^/]+)\.deb\.sha256:([0-9a-f]{64})$", re.MULTILINE)
 _ABSENT = ("not-installed", "config-files")
 
@@ -57,11 +60,14 @@ def read(context: JobContext, entries: Iterable[Entry]) -> Installed:
 
 
 def saved_checksums(context: JobContext, packages: Sequence[ReplacedPackage]) -> dict[str, str]:
-    """Return the checksums that the script has stored beside the saved new versions of some packages, by name."""
+    """Return the checksums stored beside the saved new versions of some packages, by name. Raises StepFailed."""
     if not packages:
         return {}
     query = Query(argv=["sh", "-c", _CHECKSUMS, "checksums", SAVED_PACKAGES], seconds=60, max_output=500_000)
     (answer,) = target_query.run_queries(context.target, [query])
+    if answer.code != 0 or not answer.complete:
+        message = f"The checksums of the saved packages of {context.target_name} could not be read."
+        raise StepFailed(Outcome.AGENT_ERROR, message)
     by_file = dict(_CHECKSUM_ROW.findall(answer.output))
     files = {one.name: f"{one.name}_{one.version}".replace(":", "=") for one in packages}
     return {name: by_file[file] for name, file in files.items() if file in by_file}

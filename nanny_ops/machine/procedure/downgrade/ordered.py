@@ -56,6 +56,7 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
         raise _refused(
             f"A vendor's release is only downgraded after a new snapshot or backup.{why}", Outcome.UNPROTECTED
         )
+    reinstalled = restoring.reversed_entries(context, restored, state)  # may fail, so before anything is recorded
     if order.is_search_step:
         search_step.look_before(context)
     if order.images:
@@ -68,7 +69,7 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
     context.journal.note(downgraded=updates, restored=[*(entry.update for entry in restored), *of_images])
     if has_only_images(context):
         return []
-    options = arguments.to_install(context, [*entries, *restoring.reversed_entries(context, restored, state)])
+    options = arguments.to_install(context, [*entries, *reinstalled])
     if not any(option.startswith("--downgrade=") for option in options):  # the script would install all updates
         raise _refused("The packages of this task are no longer installed.")
     return [*options, *(_step_options(context, entries) if order.is_search_step else ())]

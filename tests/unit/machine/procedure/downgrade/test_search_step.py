@@ -1,12 +1,14 @@
 """A step of a search downgrades and restores updates as the node's record allows, and reports the exact state."""
 
+import subprocess
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure.downgrade import reporting
+from nanny_ops.machine.procedure.downgrade import installed, reporting
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.trust import downgrade as trust
 from nanny_ops.machine.trust.policy import Policy
@@ -122,6 +124,31 @@ def test_a_step_whose_output_was_lost_is_restored_with_the_checksums_in_the_gues
     patched.results[4] = FAILED
     step(patched, restore="app")
     assert f"--downgrade=app=1=2={'a' * 64}" in patched.options[-1]
+
+
+@pytest.mark.parametrize(("kind", "is_read"), [("missing", True), ("file", True), ("unreadable", False)])
+def test_the_read_of_the_checksums_fails_only_if_a_file_is_unreadable(tmp_path: Path, kind: str, is_read: bool) -> None:
+    path = tmp_path / "app_2/app_2.deb.sha256"
+    path.parent.mkdir()
+    if kind == "file":
+        path.write_text("a" * 64)
+    elif kind == "unreadable":
+        path.mkdir()
+    argv = ["sh", "-c", installed._CHECKSUMS, "checksums", str(tmp_path)]
+    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    found = installed._CHECKSUM_ROW.findall(done.stdout)
+    assert (done.returncode == 0, found) == (is_read, [("app_2", "a" * 64)] * (kind == "file"))
+
+
+def test_a_step_changes_nothing_if_the_checksums_in_the_guest_cannot_be_read(patched: AptGuest) -> None:
+    patched.results[2] = RunResult(Outcome.TIMED_OUT, "Killed.", ended(137, b""))
+    patched.on_script = lambda: patched.versions.update(app="1")
+    step(patched, "app")
+    answer = patched.play.target.one
+    patched.play.target.one = lambda argv: ended(2) if "checksums" in argv else answer(argv)
+    result = step(patched, "tls", "app")
+    assert (result.outcome, len(patched.options)) == ("agent_error", 2)
+    assert "The checksums of the saved packages" in result.reason
 
 
 def test_a_step_after_which_dpkg_cannot_be_read_reports_no_state(patched: AptGuest) -> None:
