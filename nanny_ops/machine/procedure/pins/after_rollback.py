@@ -19,6 +19,10 @@ PATIENCE, PAUSE = 120.0, 5.0
 #: Pins that a result names.
 NAMED = 5
 FORBIDDEN = "The node's policy forbids new pins, so apt in the guest may install the rolled-back updates again."
+WAS_FORBIDDEN = (
+    "The node's policy forbade new pins at the time of the patch, "
+    "so apt in the guest may install the rolled-back updates again."
+)
 
 
 class Settled(NamedTuple):
@@ -45,7 +49,9 @@ def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pac
         record.note_seen(pins)
     remarks = [f"Pinned in the guest's apt: {first_of(pins, NAMED)}."] if pins else []
     remarks += warnings
-    return Settled(pins, " ".join(remarks if content.add else [FORBIDDEN, *remarks]))
+    if not content.add:
+        remarks.insert(0, FORBIDDEN if job.forbids_pins else WAS_FORBIDDEN)
+    return Settled(pins, " ".join(remarks))
 
 
 def _when_ready(write: Callable[[], list[str]], pace: Pace) -> list[str]:

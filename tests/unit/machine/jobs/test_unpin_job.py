@@ -54,6 +54,13 @@ def test_rollback_adds_pins_only_if_the_current_policy_allows_downgrades(
     assert (settled.pins, after_rollback.FORBIDDEN in settled.remark) == (pins, not downgrades)
 
 
+def test_rollback_does_not_blame_the_current_policy_for_an_earlier_one(guest: Guest, tmp_path: Path) -> None:
+    Record(tmp_path / "jobs", 100).add_patch("p", Content(keep=["app=2"]))
+    settled = after_rollback.settle(tmp_path / "jobs", replace(ROLLBACK, forbids_pins=False), lambda: guest, Pace())
+    assert settled.pins == []
+    assert settled.remark.startswith("The node's policy forbade new pins at the time of the patch")
+
+
 @pytest.mark.parametrize(
     ("policy", "is_allowed"),
     [
