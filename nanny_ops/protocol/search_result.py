@@ -22,7 +22,7 @@ def of(search: SearchRecord) -> ResultRecord:
         headline(search),
         cause="not found: the failure did not recur, so no update is held" if is_cleared else held_text.causes(proofs),
         installed=counted(search.installed, "other update" if search.held else "update") if search.kept else None,
-        held=held_text.held_by_proof(proofs),
+        held=held_text.held(proofs) if search.stop == "given_up" else held_text.held_by_proof(proofs),
         data_loss=discarded(search),
         note=why_stopped(search),
     )

@@ -80,6 +80,15 @@ def test_record_after_a_search_lists_the_updates_of_all_kept_test_installations(
     assert (found.values("installed"), found.values("restarted")) == (["openssl (security), curl"], ["nginx.service"])
 
 
+@pytest.mark.parametrize(
+    ("stop", "end"), [("window", "the faulty update is found"), ("given_up", "a newer version is available")]
+)
+def test_candidates_of_an_abandoned_search_are_held_until_a_newer_version(stop: str, end: str) -> None:
+    held = [HeldVersion(name="shop", version="2", proof="undecided")]
+    search = SearchRecord(tries=[Try(order_id="a", result="failed")], stop=stop, held=held)
+    assert record(GOOD, replace(SUCCESS, search=search)).values("held") == [f"shop 2, until {end}"]
+
+
 def test_skipped_update_and_warning_appear_once_if_the_verdict_states_them() -> None:
     left = [RemainingPackage(name="tls", why="kept_back", security=True), RemainingPackage(name="vim", why="held")]
     caution = Caution(code="repository_missing", text="The repository of Proxmox VE is missing.")
