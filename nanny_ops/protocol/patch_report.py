@@ -130,8 +130,8 @@ _FAILED_UPDATER = TROUBLE - {"no_snapshot", "unfit"}
 LEFT_BY_LIMIT = ("tested_gone", "untested", "newer_than_tested", "too_new")
 #: Why an order that restarts services has left one, in words.
 WHY_NOT_RESTARTED = {
-    "protected": "never restarted by an order",
-    "excepted": "excepted in the order",
+    "protected": "never restarted by nanny-ops",
+    "excepted": "excepted in the options of the task",
     "job": "a job or backup may be in progress",
     "needrestart": "excepted in the configuration of needrestart",
     "no_service": "not a service",

@@ -46,7 +46,7 @@ def start(
     """
     order = lifecycle.owned(tx, agent, operation_id)
     if order.script_id != script.id:
-        raise ValidationFailed("The script is not the one of this order.")
+        raise ValidationFailed("The script does not belong to this task.")
     if Status(order.status) in ENDED:
         raise Conflict(f"The operation is {order.status}.", status=order.status)
     return leases.acknowledge(tx, agent, operation_id, Ack(state="running"), now, bounds)

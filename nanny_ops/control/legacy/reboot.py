@@ -84,7 +84,7 @@ def complete_confirmed(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 
 def _complete(tx: Tx, order: StoredOrder, began: int, now: datetime) -> StoredOrder:
-    reason = f"It runs since {stamp(from_micros(began))}, after the agent acknowledged the order."
+    reason = f"It runs since {stamp(from_micros(began))}, after the agent acknowledged the task."
     done = lifecycle.move(tx, order, Status.COMPLETED, now, outcome=Outcome.OK.value, reason=reason)
     leases.release(tx, done, now)
     return done

@@ -124,7 +124,7 @@ def _copy(context: JobContext, node: Node, original: Guest, clone: PendingClone,
         "full": int(not is_linked),
         "pool": rehearsal.POOL,
         "hostname": rehearsal.first_name(clone.original),
-        "description": f"A clone of container {clone.original} for order {clone.order_id} of nanny-ops, which "
+        "description": f"A clone of container {clone.original} for task {clone.order_id} of nanny-ops, which "
         f"destroys it. Do not connect it to a network. Mark {clone.mark}",
     }
     upid = Upid.parse(node.api.post(f"{original.path}/clone", **parameters))

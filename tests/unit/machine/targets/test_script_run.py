@@ -164,7 +164,7 @@ def test_a_restart_alone_is_a_change_and_a_halt_has_its_own_outcome() -> None:
         return evaluate(result, 60, False, lambda: None)
 
     restarted, left = '"kind":"restarted","name":"web"', '"kind":"service","name":"qemu:100","why":"protected"'
-    said = "There is nothing to update. Restarted: web. Not restarted: QEMU of VM 100 (never restarted by an order)."
+    said = "There is nothing to update. Restarted: web. Not restarted: QEMU of VM 100 (never restarted by nanny-ops)."
     assert end(0, restarted, left) == (Outcome.OK, said)
     assert end(0, left)[0] is Outcome.NOTHING_TO_DO
     assert (end(8, '"kind":"ended","how":"untested"')[0], end(8)[0]) == (Outcome.UNTESTED, Outcome.SCRIPT_FAILED)
