@@ -14,6 +14,7 @@ from nanny_ops.control.downgrades import api as downgrade_api
 from nanny_ops.control.downgrades import kind as downgrade_kind
 from nanny_ops.control.downgrades import plan as downgrade_plan
 from nanny_ops.control.downgrades.progress import DowngradeSpec
+from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.fleet.store import proxmox_store, selection_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.orders import order_service
@@ -141,7 +142,8 @@ async def _target(visit: Visit, guest_id: str) -> tuple[Guest, dict[str, Any]]:
         if guest.gone_at is not None:  # its VMID may be that of another guest by now
             raise Conflict(f"Guest {guest.vmid} is gone.")
         if not (agent_id := selection_store.reporting(tx, [guest.team_id]).get((guest.scope, guest.node))):
-            raise Conflict(f"No agent runs on the node of guest {guest.vmid}.")
+            awaited = missing_agent.awaited(tx, guest.scope, guest.node)
+            raise Conflict(awaited or f"No agent runs on the node of guest {guest.vmid}.")
         return guest, agent_id
 
     guest, agent_id = await visit.control.database.read(read)

@@ -9,9 +9,12 @@ JOIN = "run 'nanny-ops join', and paste the resulting line on the node"
 
 def explain(tx: Tx, scope: str, node: str) -> str:
     """Return why a guest on a node without an accepted agent gets no order."""
-    if reason := awaited_decision(tx, scope, node) or _awaited_report(tx, scope, node):
-        return reason
-    return f"No agent runs on its node {node}. To add one, {JOIN}."
+    return awaited(tx, scope, node) or f"No agent runs on its node {node}. To add one, {JOIN}."
+
+
+def awaited(tx: Tx, scope: str, node: str) -> str:
+    """Return why the agent on a node is not accepted yet; empty if no agent runs there."""
+    return awaited_decision(tx, scope, node) or _awaited_report(tx, scope, node)
 
 
 def _awaited_report(tx: Tx, scope: str, node: str) -> str:

@@ -17,7 +17,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.applications.status import Known
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import snapshot
+from nanny_ops.control.fleet import missing_agent, snapshot
 from nanny_ops.control.fleet.snapshot_status import LastReadings
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, MANAGED_STATES, Filter, Snapshot
@@ -337,7 +337,7 @@ class _Choice:
         if guest is None or guest.unknown_since is not None:
             return "unknown", presence.reason or "The state of its guest is unknown."
         if agent is None:
-            return "no_agent", f"No agent runs on {guest.node}."
+            return "no_agent", missing_agent.awaited(tx, guest.scope, guest.node) or f"No agent runs on {guest.node}."
         if (PRUNE_BACKUPS if row.kind == "backup" else PRUNE) not in agent.features:
             return "cannot", f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot; update it."
         for other in prune_store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):

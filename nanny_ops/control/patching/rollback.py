@@ -11,7 +11,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import own_machine, snapshot, snapshot_status
+from nanny_ops.control.fleet import missing_agent, own_machine, snapshot, snapshot_status
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.store import (
     patch_status_store,
@@ -138,7 +138,9 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
     try:
         _require_usable(tx, row)
         if (agent := agent_store.get(tx, agent_id, person.teams)) is None:
-            raise Conflict(f"No agent runs on the node of guest {row.vmid}. {BY_HAND}")  # noqa: TRY301
+            awaited = missing_agent.awaited(tx, guest.scope, guest.node) if guest else ""
+            reason = awaited or f"No agent runs on the node of guest {row.vmid}."
+            raise Conflict(f"{reason} {BY_HAND}")  # noqa: TRY301
         request = RollbackRequest(agent_id=agent.id, vmid=row.vmid, snapshot=row.name)
         order_service.draft(tx, person, "rollback", agent, request, now)
         refusal = ""

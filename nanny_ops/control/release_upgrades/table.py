@@ -7,7 +7,7 @@ from typing import get_args
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import guest_status, own_machine, patch_status, selection
+from nanny_ops.control.fleet import guest_status, missing_agent, own_machine, patch_status, selection
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.selection import Candidate
@@ -52,7 +52,8 @@ def check_all(tx: Tx, person: Person, now: datetime) -> FleetCheck:
             if len(result.orders) >= MAX_ORDERS:
                 result.skipped.append(f"{found.name}: Only {MAX_ORDERS} are checked at once; check again afterwards.")
             elif candidate.agent is None:
-                result.skipped.append(f"{found.name}: No agent runs on its node.")
+                awaited = missing_agent.awaited(tx, candidate.place.scope, candidate.node)
+                result.skipped.append(f"{found.name}: {awaited or 'No agent runs on its node.'}")
             elif candidate.guest is not None and candidate.guest.status != "running":
                 query_service.record_not_running(candidate.guest.team_id, candidate.guest.scope)
                 why_not = guest_status.not_running(candidate.guest.status, candidate.node)

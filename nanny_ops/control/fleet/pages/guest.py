@@ -120,7 +120,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
             "usage": chart_pages.read(tx, row, period, now),
             "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
             "proxmox_url": _proxmox_url(tx, stored),
-            "awaited_decision": missing_agent.awaited_decision(tx, stored.scope, stored.node) if stored else "",
+            "awaited_agent": missing_agent.awaited(tx, stored.scope, stored.node) if stored else "",
             "events": [found for found in events if found["id"] == guest_id][:8],
         }
 

@@ -9,7 +9,7 @@ from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import fleet
+from nanny_ops.control.fleet import fleet, missing_agent
 from nanny_ops.control.fleet.pages import chart as chart_pages
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
@@ -54,6 +54,7 @@ async def show_node(visit: AsVisit, node_id: str, period: chart_pages.Period = "
         return {
             "node": fleet.node(tx, person, node_id, now),
             "target": target_detail.of_host(tx, person, agent.id, now) if agent else None,
+            "awaited_agent": "" if agent else missing_agent.awaited(tx, row.scope, row.name),
             "findings": advisory_query.of_target(tx, person, agent.id, now) if agent else None,
             "usage": chart_pages.read(tx, row, period, now),
             "storages": _on(row, storages),

@@ -7,7 +7,10 @@ from functools import partial
 
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as, submit
@@ -23,6 +26,20 @@ def test_every_kind_of_guest_has_a_page(console: TestClient) -> None:
         107: "status of this guest is unknown",
     }.items():
         assert words in console.get(f"/console/guests/guest-{vmid}").text
+
+
+def test_pages_explain_an_agent_that_has_not_reported_yet(
+    console: TestClient, fleet: TestClient, now: datetime
+) -> None:
+    def register(tx: Tx) -> None:
+        guest = proxmox_store.guest(tx, "guest-105", agent_store.list_teams(tx))
+        assert guest is not None
+        agent = Agent("new", guest.team_id, guest.node, "proxmox", "debian", "1", "", "6.8", "linux", [], "active", now)
+        agent_store.add(tx, agent)
+
+    fleet.app.state.control.database.write_now(register)
+    for path in ("/console/guests/guest-105", "/console/guests/guest-105/downgrade"):
+        assert "its first report has not been stored yet" in console.get(path).text, path
 
 
 def test_security_updates_come_first_and_formulas_stay_text(console: TestClient, fleet: TestClient) -> None:

@@ -5,7 +5,10 @@ from datetime import datetime, timedelta
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.console.view import template
+from nanny_ops.control.db.database import Tx
 from tests.support.console_site import Reporter
 from tests.support.operator_client import sign_in_as
 
@@ -17,6 +20,21 @@ def test_a_name_leads_to_the_node_with_its_storage(console: TestClient, fleet: T
     assert "95 %" in page.text
     assert 'href="/console/agents/a1"' in page.text
     assert sign_in_as(fleet, "operator", "other").get(page.url.path).status_code == 404
+
+
+def test_the_page_explains_an_agent_that_has_not_reported_yet(
+    console: TestClient, fleet: TestClient, now: datetime
+) -> None:
+    def replace_agent(tx: Tx) -> None:
+        (old,) = agent_store.get_many(tx, {"a1"}).values()
+        agent_store.change(tx, "a1", status="revoked")
+        agent_store.add(
+            tx, Agent("new", old.team_id, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", now)
+        )
+
+    Reporter(fleet).report(now + timedelta(seconds=1), 1)
+    fleet.app.state.control.database.write_now(replace_agent)
+    assert "its first report has not been stored yet" in console.get("/console/nodes?name=pve1&cluster=lab").text
 
 
 def test_the_list_shows_the_updates_of_each_node(console: TestClient, fleet: TestClient, now: datetime) -> None:
