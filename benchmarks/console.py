@@ -1,8 +1,8 @@
 """The console with 3,000 guests and 100,000 orders: first byte, bytes, smoothness, delay of changes, cost at rest."""
 
 import argparse
+import asyncio
 import contextlib
-import itertools
 import statistics
 import time
 from pathlib import Path
@@ -15,6 +15,7 @@ from benchmarks._figures import Figure, show
 from benchmarks._plane import EMAIL, Plane, control_plane, enrol
 from benchmarks._process import cpu_seconds
 from nanny_ops.control.app import open_database, prepare
+from nanny_ops.control.console.live import REFRESH
 from nanny_ops.control.console.shared_read import CACHE_SECONDS
 from nanny_ops.control.scheduler import FLEET_INTERVAL
 from nanny_ops.control.settings import Settings
@@ -23,9 +24,8 @@ from tests.support import browser
 
 GUESTS = "/console/guests"
 ROUNDS, CONSOLES = 7, 50
-#: Seconds after which a visible page fetches itself without a change, as in live.js; and of one measurement at rest.
-#: The latter has each task of the scheduler's minute once.
-REFRESH, REST = 300, FLEET_INTERVAL
+#: Seconds between opening the streams and measuring, so that the refresh is well within the measurement.
+OPENING = 20
 #: Seconds until the work after a start has ended. The security fixes of the new fleet are announced at once, and the
 #: first check for findings follows a minute later. That check recurs, but keeps itself to 0.1 % of a core.
 SETTLING = FLEET_INTERVAL + 10
@@ -106,17 +106,36 @@ def colleague(page: Page, plane: Plane) -> Figure:
     return Figure("a colleague's change, slowest", max(delays), "s", 2)
 
 
-def at_rest(http: httpx.Client, plane: Plane, consoles: int) -> float:
-    """Return the percent of a core, while each console has a stream and fetches one of the two largest pages."""
-    with contextlib.ExitStack() as stack:
-        for _ in range(consoles):
-            stack.enter_context(http.stream("GET", "/console/live")).raise_for_status()
-        used, began = cpu_seconds(plane.pid), time.monotonic()
-        for turn, path in zip(range(consoles * REST // REFRESH), itertools.cycle(("/console", GUESTS))):
-            time.sleep(max(0, began + turn * REFRESH / consoles - time.monotonic()))
-            http.get(path).raise_for_status()
-        time.sleep(max(0, began + REST - time.monotonic()))
-        return 100 * (cpu_seconds(plane.pid) - used) / (time.monotonic() - began)
+def at_rest(plane: Plane, seconds: float) -> float:
+    """Return the percent of a core that the control plane uses."""
+    used, began = cpu_seconds(plane.pid), time.monotonic()
+    time.sleep(seconds)
+    return 100 * (cpu_seconds(plane.pid) - used) / (time.monotonic() - began)
+
+
+async def with_consoles(plane: Plane, cookies: httpx.Cookies) -> list[Figure]:
+    """Measure one period of refreshes, while each console shows one of the two largest pages and acts as live.js."""
+    fetched: list[str] = []
+
+    async def console(http: httpx.AsyncClient, path: str) -> None:
+        async with http.stream("GET", "/console/live") as stream:
+            async for line in stream.raise_for_status().aiter_lines():
+                if '"scope":"state"' in line:
+                    (await http.get(path)).raise_for_status()
+                    fetched.append(path)
+
+    limits = httpx.Limits(max_connections=None)
+    client = httpx.AsyncClient(base_url=plane.url, cookies=cookies, timeout=60, limits=limits)
+    async with client as http, asyncio.TaskGroup() as group:
+        tasks = [group.create_task(console(http, path)) for path in ("/console", GUESTS) * (CONSOLES // 2)]
+        await asyncio.sleep(OPENING)
+        used = await asyncio.to_thread(at_rest, plane, REFRESH)
+        for task in tasks:
+            task.cancel()
+    return [
+        Figure(f"at rest, {CONSOLES} consoles", used, "% of a core", 5),
+        Figure("pages that they have fetched", len(fetched), "pages", CONSOLES, at_least=True),
+    ]
 
 
 def main() -> int:
@@ -130,8 +149,8 @@ def main() -> int:
         figures = first_byte(http, plane, "guests", GUESTS, 100)
         figures += first_byte(http, plane, "guests by updates", f"{GUESTS}?updates=security")
         figures += first_byte(http, plane, "overview", "/console", 300)
-        figures.append(Figure("at rest, no console", at_rest(http, plane, 0), "% of a core"))
-        figures.append(Figure(f"at rest, {CONSOLES} consoles", at_rest(http, plane, CONSOLES), "% of a core", 5))
+        figures.append(Figure("at rest, no console", at_rest(plane, FLEET_INTERVAL), "% of a core"))
+        figures += asyncio.run(with_consoles(plane, http.cookies))
         with browser.launch() as chromium:
             page = chromium.new_page()
             page.context.add_cookies(

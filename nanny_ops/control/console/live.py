@@ -3,6 +3,8 @@
 import asyncio
 import contextlib
 import contextvars
+import time
+from collections.abc import Mapping
 from functools import partial
 
 from fastapi import Response
@@ -22,6 +24,9 @@ PER_PERSON = 100
 PAUSE, MAX_PAUSE = 0.2, 0.8
 #: Reads after the last browser has left, so that the next page need not be fetched twice.
 LINGER = 30
+#: Seconds after which all pages are refreshed without a change, since readings of usage cause no event. They are
+#: refreshed at the same time, so that they share one read of the fleet.
+REFRESH = 300
 
 
 async def read_changes(control: Services, position: tuple[int, ...] = ()) -> live_store.Changes:
@@ -47,13 +52,16 @@ class Watcher:
         stream.opening = _frame("start", max(self._changed.get(team, self._started) for team in ("", *person.teams)))
 
     async def _follow(self) -> None:
-        woken, idle = asyncio.Event(), 0
+        woken, idle, due = asyncio.Event(), 0, time.monotonic() + REFRESH
         stop = self._control.bus.listen(woken.set)
         try:
             while (self._listeners or idle < LINGER) and self._control.phase == "ready":
                 woken.clear()
                 with contextlib.suppress(Unavailable):  # the position stays, so nothing is missed
                     self._announce(await read_changes(self._control, self._position))
+                if time.monotonic() >= due:
+                    self._send({"": True}, self._milliseconds())
+                    due = time.monotonic() + REFRESH
                 idle = 0 if self._listeners else idle + 1
                 await asyncio.sleep(PAUSE)
                 with contextlib.suppress(TimeoutError):
@@ -67,10 +75,13 @@ class Watcher:
     def _announce(self, changes: live_store.Changes) -> None:
         self._position, at = changes.position, self._milliseconds()
         self._changed.update(dict.fromkeys(changes.teams, at))
+        self._send(changes.teams, at)
+
+    def _send(self, teams: Mapping[str, bool], at: int) -> None:
         for stream, person in list(self._listeners.items()):
             if self._control.streams.get(stream.client_id) is None:
                 del self._listeners[stream]
-            elif own := [is_state for team, is_state in changes.teams.items() if not team or team in person.teams]:
+            elif own := [is_state for team, is_state in teams.items() if not team or team in person.teams]:
                 stream.offer(0, _frame("state" if any(own) else "progress", at))
 
     def _milliseconds(self) -> int:

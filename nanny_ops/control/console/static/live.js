@@ -3,8 +3,8 @@ import { morph } from "./morph.js";
 import { listen } from "./stream.js";
 
 const page = document.body.dataset;
-// Milliseconds between two refreshes: at least, and at most, since readings of usage cause no event.
-const PAUSE = 700, LONGEST = 300_000;
+// Milliseconds between two refreshes: at least, and at most if the stream's event of every five minutes is lost.
+const PAUSE = 700, LONGEST = 330_000;
 let outdated = false, running = false, online = true, timer;
 
 function showConnection(good) {
