@@ -116,13 +116,28 @@ def render(request: Request, person: Person | None, name: str, values: Mapping[s
     view = View(request, person)
     token = _VIEW.set(view)
     try:
-        text = template(name).render({"person": person, **values})
+        text = _text_of(template(name), {"person": person, **values})
     finally:
         _VIEW.reset(token)
     text = sub_path.in_page(text, sub_path.prefix_of(services_of(request).settings))
     error = view.form.error
     status = getattr(error, "operator_status", error.status) if error else 200
     return HTMLResponse(text.encode(errors="replace"), status, error.headers if error else None)
+
+
+def _text_of(page: Template, values: dict[str, Any]) -> str:
+    """Render a template and release its values at once.
+
+    A context and its macros refer to each other, so ``Template.render`` leaves a whole fleet to the garbage collector.
+    """
+    context = page.new_context(values)
+    try:
+        return "".join(page.root_render_func(context))
+    except Exception:  # noqa: BLE001  raised again, with the lines of the template
+        TEMPLATES.handle_exception()
+    finally:
+        context.parent.clear()
+        context.vars.clear()
 
 
 # Macros find the request here, so that they are compiled once and not imported anew for each page.

@@ -105,7 +105,8 @@ def tune_interpreter() -> None:
     sys.setswitchinterval(0.001)
     # The loaded code never becomes garbage, and a full collection visits every object of every stream.
     gc.freeze()
-    gc.set_threshold(5000)
+    # A page of a large fleet holds tens of thousands of objects for a moment; they should be gone before a collection.
+    gc.set_threshold(50_000, 1, 4)
 
 
 def allow_open_files() -> None:
