@@ -5,6 +5,7 @@ To add a package manager, write its script and list its distributions here. Name
 """
 
 from collections.abc import Iterable
+from functools import lru_cache
 
 #: Names of scripts without ``.sh``, and their distributions.
 SERVED: dict[str, tuple[str, ...]] = {
@@ -48,10 +49,17 @@ def script_for(words: Iterable[str]) -> tuple[str, str]:
     version is assumed to be a maintained one; the script itself exits if it does not support the system.
     """
     for word in words:
-        name, _, version = word.partition(":")
-        if name in UNSERVED:
-            return "", UNSERVED[name]
-        for exact in (f"{name}:{version.partition('.')[0]}", name):
-            if exact in _SCRIPTS:
-                return _SCRIPTS[exact], ""
+        if found := _script_of(word):
+            return found
     return "", ""
+
+
+@lru_cache(maxsize=256)  # asked several times for each guest of a fleet
+def _script_of(word: str) -> tuple[str, str] | None:
+    name, _, version = word.partition(":")
+    if name in UNSERVED:
+        return "", UNSERVED[name]
+    for exact in (f"{name}:{version.partition('.')[0]}", name):
+        if exact in _SCRIPTS:
+            return _SCRIPTS[exact], ""
+    return None

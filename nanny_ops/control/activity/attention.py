@@ -4,10 +4,12 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import islice
 from typing import Any
 
 from nanny_ops.control.activity.overview import MAX_SHOWN, Overview
 from nanny_ops.control.advisories.attention import MAX_NAMED, CveAttention
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.findings.finding_service import by_kind
 from nanny_ops.control.fleet import guest_search, kernel_pin
 from nanny_ops.control.fleet.guest_search import Entry, Updates
@@ -19,7 +21,6 @@ from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.orders.label import order_label
 from nanny_ops.control.support.shown_text import short, words
 from nanny_ops.protocol import record_text
-from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import headline
 from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.patch_report import KERNEL_PINNED, OTHER_RELEASE
@@ -80,7 +81,7 @@ class GuestCounts:
         self.left_alone = [(_with_end(one), one.upkeep.kept_by) for one in by_updates["left_alone"]]
         self._guests = guests
         #: Guests with security updates, the most affected first.
-        self.exposed = sorted(by_updates["security"], key=guest_search.SORT_KEYS["updates"])
+        self.exposed = sorted(by_updates["security"], key=guest_search.most_affected)
         self.with_source_fault = [entry for entry in guests if entry.upkeep.kept.has_source_fault]
         self.unreported = [entry for entry in guests if entry.status == "unknown"]
         self.unchecked = [one for one in by_updates["unknown"] if not one.upkeep.kept.has_source_fault]
@@ -315,8 +316,9 @@ def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     if exposed := [entry for entry in guests.exposed if fixes[entry.guest.id] > 0]:
         title = f"Security updates for {counted(len(exposed), 'guest')}"
         packages = counted(sum(fixes[entry.guest.id] for entry in exposed), "package")
-        left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in exposed if entry.upkeep.left]
-        detail = " ".join([f"{packages} pending.", *left[:FIRST_FEW]]) if left else f"{packages} to install."
+        with_left = islice((entry for entry in exposed if entry.upkeep.left), FIRST_FEW)
+        left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in with_left]
+        detail = " ".join([f"{packages} pending.", *left]) if left else f"{packages} to install."
         item = Item("bad", f"{GUESTS}?updates=security&sort=updates", title, detail)
         item = _with_next_run(fleet, item, {entry.guest.id: entry.upkeep for entry in exposed})
         if others := [entry for entry in guests.exposed if fixes[entry.guest.id] <= 0]:
@@ -345,7 +347,7 @@ def _dangerous_pins(fleet: Overview) -> Iterator[Item]:
 def _source_faults(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     items = []
     for agent in fleet.agents:
-        host = fleet.hosts.get(agent.agent_id)
+        host = fleet.hosts.get(agent.id)
         if host is not None and host.kept.has_source_fault:
             items.append(_source_fault(agent.hostname, _url_of(agent), host.kept))
     items += [_source_fault(one.guest.name, "/console/updates", one.upkeep.kept) for one in guests.with_source_fault]
@@ -424,8 +426,8 @@ def _kernel_pins(fleet: Overview) -> Iterator[Item]:
     for agent in fleet.agents:
         if (pin := agent.kernel_pin) is not None:
             title = f"Kernel {short(pin.kernel)} is pinned on {short(agent.hostname)}"
-            text = kernel_pin.describe(pin, agent.hostname, agent.kernel_version, is_standalone=not agent.cluster)
-            items.append(Item("warn", _url_of(agent), title, text, parse_reported(pin.since), about=[agent.agent_id]))
+            text = kernel_pin.describe(pin, agent.hostname, agent.kernel_version, is_standalone=not agent.cluster_pk)
+            items.append(Item("warn", _url_of(agent), title, text, parse_reported(pin.since), about=[agent.id]))
     yield from items[:FIRST_FEW]
     yield from _more(items, "warn", AGENTS, "nodes with a pinned kernel")
 
@@ -438,11 +440,11 @@ def _reboots(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         yield Item("warn", AGENTS, f"Reboot required for {counted(len(hosts), 'host')}", about=hosts)
     items = []
     for agent in fleet.agents:
-        host = fleet.hosts.get(agent.agent_id)
+        host = fleet.hosts.get(agent.id)
         own_pin = host.kept.body.get(KERNEL_PINNED) if host and agent.kernel_pin else None  # it has an item of its own
         if host and (sentences := [text for text in host.not_running if text != own_pin]):
             title = f"Updates of {short(agent.hostname)} are {not_running.STATE}"
-            items.append(Item("warn", _url_of(agent), title, " ".join(sentences), about=[agent.agent_id]))
+            items.append(Item("warn", _url_of(agent), title, " ".join(sentences), about=[agent.id]))
     yield from items[:FIRST_FEW]
     yield from _more(items, "warn", "/console/updates", "nodes with updates that are installed but not running")
 
@@ -452,7 +454,7 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     for cluster in clusters[:FIRST_FEW]:
         title = f"Quorum of cluster {short(cluster['cluster_name'])} is unknown"
         detail = "No agent reports it."
-        healthy = {one.agent_id for one in fleet.agents if one.cluster == cluster["id"] and one.condition == "healthy"}
+        healthy = {one.id for one in fleet.agents if one.cluster_pk == cluster["id"]} & fleet.successors
         if healthy - {cluster["agent_id"]}:
             detail = f"The agent on {short(cluster['agent_hostname'])} no longer reports it; another will take over."
         yield Item("unknown", NODES, title, detail, cluster["updated_at"])
@@ -493,7 +495,7 @@ def _rollout_item(tone: str, rollout: Rollout) -> Item:
 
 
 def _url_of(agent: Agent) -> str:
-    return f"{AGENTS}/{agent.agent_id}"
+    return f"{AGENTS}/{agent.id}"
 
 
 def _with_status(rows: list[dict[str, Any]], status: str) -> list[dict[str, Any]]:

@@ -1,5 +1,6 @@
-"""All that the overview and ``nanny-ops status`` are made of, apart from the updates of guests."""
+"""All that the overview and ``nanny-ops status`` are made of."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -14,9 +15,11 @@ from nanny_ops.control.activity.store import STOPPED
 from nanny_ops.control.advisories import attention as cve_attention
 from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import finding_service
-from nanny_ops.control.fleet import agent_problem, fleet, patch_status, shared_services
+from nanny_ops.control.fleet import agent_problem, fleet, guest_search, left_alone, shared_services
+from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.shared_services import SharedServices
 from nanny_ops.control.fleet.store import proxmox_store
@@ -25,12 +28,11 @@ from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.guest_state import held, present, seen
 from nanny_ops.control.guest_state.history import NOT_RUN, History
 from nanny_ops.control.guest_state.present import State
+from nanny_ops.control.guest_state.store import machines
 from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.maintenance import guest
 from nanny_ops.control.maintenance import store as maintenance_store
-from nanny_ops.control.orders import breaker
-from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
@@ -44,7 +46,6 @@ from nanny_ops.control.schedules import next_run, work
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import Finding
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.repair_wait import RepairWait
@@ -68,15 +69,19 @@ AT_WORK = ("running", "aborting")
 
 @dataclass(frozen=True)
 class Overview:
-    """The state of a person's teams; ``hosts`` by the id of their agent, ``last_day`` counts orders by status."""
+    """The state of a person's teams; ``hosts`` is by the id of their agent."""
 
     clusters: list[dict[str, Any]]
     #: Those that are offline, or whose status is unknown.
     nodes: list[dict[str, Any]]
     full_storages: list[dict[str, Any]]
     failed_tasks: list[dict[str, Any]]
+    #: Those that are not revoked.
     agents: list[Agent]
+    #: The ids of the healthy agents in the clusters whose status is unknown.
+    successors: set[str]
     hosts: dict[str, Assessment]
+    guests: list[Entry]
     rollouts: list[Rollout]
     #: The halted and paused maintenances.
     maintenances: list[NamedOrder]
@@ -98,9 +103,6 @@ class Overview:
     #: Failed orders that are of no guest or host, and the number of all that no item tells.
     failures: list[NamedOrder]
     failure_count: int
-    last_day: dict[str, int]
-    #: The patches among the failed orders of that day which were rolled back.
-    rolled_back: int
     cves: cve_attention.CveAttention
     #: Open and muted findings.
     findings: list[Finding]
@@ -131,16 +133,17 @@ class Overview:
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     """Return the overview."""
-    active = [
-        agent for agent in agent_store.page(tx, person.teams, patch_status.MAX_ROWS, 0)[0] if agent.status != "revoked"
-    ]
-    last_day = order_history.visible(person, since=now - timedelta(days=1))
+    active = [agent for agent in agent_store.of_teams(tx, person.teams) if agent.status != "revoked"]
+    guests, hosts = guest_search.load_with_hosts(tx, person, active, now)
+    summaries = [entry.guest for entry in guests]
+    left_alone.read_ahead(tx, person.teams, summaries)
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
     tasks = fleet.tasks(tx, person, MAX_TASKS, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
     stopped = [row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]]
     unpatched = {key for team_id in person.teams for key in schedule_cover.unpatched_by_choice(tx, team_id, now)}
-    history, holds = History(tx, person.teams, settings, now), ChosenHolds(tx, person.teams, settings, now, unpatched)
+    history = History(tx, person.teams, machines(summaries, active), settings, now)
+    holds = ChosenHolds(tx, person.teams, settings, now, unpatched)
     failed, count = activity_store.standing_failures(
         tx, order_history.visible(person), now - FAILURES_FOR, MAX_FAILURES
     )
@@ -153,13 +156,17 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     is_halted = bool(stopped) or any(row.state in STOPPED for row in maintenances)
     recent = maintenance_store.recent(tx, person.teams, now - FAILURES_FOR)
     progress = {order.id: maintenance_store.progress_of(order) for order in recent}
+    clusters = fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items
+    unreported = {cluster["id"] for cluster in clusters if cluster["status"] == "unknown"}
     return Overview(
-        clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
+        clusters=clusters,
         nodes=_nodes(tx, person, "offline", now) + _nodes(tx, person, "unknown", now),
         full_storages=fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(full=True), now).items,
         failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
-        agents=_shown(tx, active, settings, now),
-        hosts=patch_status.assess(tx, active, (), (), now),
+        agents=active,
+        successors=healthy_ids(tx, [agent for agent in active if agent.cluster_pk in unreported], now),
+        hosts=hosts,
+        guests=guests,
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
         maintenances=[row for row in maintenances if row.state in STOPPED],
         left_by_maintenance=_left(tx, progress),
@@ -173,8 +180,6 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         seen=[state for state in states if state.machine.id in marked],
         failures=others[:MAX_SHOWN],
         failure_count=len(others) + count - len(failed),
-        last_day=activity_store.count_by_status(tx, last_day),
-        rolled_back=activity_store.count_rolled_back(tx, last_day),
         cves=cve_attention.load(tx, person, settings, now),
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
         installation=installation_problems.find(tx, person.teams, settings, now),
@@ -247,14 +252,8 @@ def _halts(tx: Tx, stopped: list[Rollout], shown: list[State]) -> dict[str, tupl
     return found
 
 
-def _shown(tx: Tx, active: list[agent_store.Agent], settings: Settings, now: datetime) -> list[Agent]:
-    doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
-    resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
-    problems = agent_problem.find(tx, active)
-    return [
-        replace(
-            agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id)),
-            problems=problems[row.id],
-        )
-        for row in active
-    ]
+def healthy_ids(tx: Tx, agents: Sequence[Agent], now: datetime) -> set[str]:
+    """Return the ids of those agents that report and have no problem."""
+    problems = agent_problem.find(tx, agents) if agents else {}
+    shown = (replace(agent_service.status(agent, now), problems=problems[agent.id]) for agent in agents)
+    return {one.agent_id for one in shown if one.condition == "healthy"}

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cache
 from typing import Literal, NamedTuple
 
 from sqlalchemy import ColumnElement, and_, case, func, or_, select
@@ -73,20 +74,12 @@ def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[Stor
 
 def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tuple[list[StoredOrder], int]:
     """Return the newest orders that failed since an instant and were not repeated with success, and their number."""
-    later = operations.alias()
-    same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]
-    same += [
-        later.c.request[name].as_string().is_not_distinct_from(operations.c.request[name].as_string())
-        for name in ("mode", "unit")
-    ]
-    succeeded = (later.c.status == Status.COMPLETED) & (later.c.created_at > operations.c.created_at)
-    repeated = select(later.c.id).where(*same, succeeded).exists()
     failed = select(operations.c.id).where(
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )
     failed = failed.where(operations.c.verdict["level"].as_string().is_distinct_from("skipped"))  # an appliance
     is_wanted = case((wanted.where(), 1)) == 1  # an expression has no index, so the search begins at the few failures
-    chosen = operations.c.id.in_(failed.correlate(None)) & is_wanted & ~repeated & ~_is_told_by_its_orders()
+    chosen = operations.c.id.in_(failed.correlate(None)) & is_wanted & ~_is_repeated() & ~_is_told_by_its_orders()
     chosen &= ~_is_no_failure() & ~_has_later_attempt() & ~_is_told_by_a_state()
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)
@@ -95,6 +88,21 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
     return found, total_of(tx, operations, chosen, len(found), limit, 0)
 
 
+# These conditions are built once: that takes longer than running their queries.
+@cache
+def _is_repeated() -> ColumnElement[bool]:
+    """Return the condition for an order that was repeated with success."""
+    later = operations.alias()
+    same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]
+    same += [
+        later.c.request[name].as_string().is_not_distinct_from(operations.c.request[name].as_string())
+        for name in ("mode", "unit")
+    ]
+    succeeded = (later.c.status == Status.COMPLETED) & (later.c.created_at > operations.c.created_at)
+    return select(later.c.id).where(*same, succeeded).exists()
+
+
+@cache
 def _is_told_by_a_state() -> ColumnElement[bool]:
     """Return the condition for the orders whose ends ``guest_state`` has: patches, downgrades, and rollouts."""
     is_patch = (operations.c.kind == "patch") & operations.c.request["mode"].as_string().is_not_distinct_from("apply")
@@ -109,6 +117,7 @@ def _is_told_by_a_state() -> ColumnElement[bool]:
     return or_(is_patch, operations.c.kind == "downgrade", rollout.correlate(operations).exists())
 
 
+@cache
 def _is_no_failure() -> ColumnElement[bool]:
     """Return the condition for an order with the status of a failure that needs nobody.
 
@@ -128,12 +137,14 @@ def _is_no_failure() -> ColumnElement[bool]:
     return and_(operations.c.status.in_(STATUSES["failed"]), is_dry) | _is_put_off()
 
 
+@cache
 def _is_put_off() -> ColumnElement[bool]:
     """Return the condition for a failed removal of snapshots that the sweep orders again."""
     is_marked = operations.c.result[PUT_OFF].as_boolean().is_not(None)
     return and_(operations.c.status.in_(STATUSES["failed"]), operations.c.created_by == "prune", is_marked)
 
 
+@cache
 def _has_later_attempt() -> ColumnElement[bool]:
     """Return the condition for an order that its rollout has placed again, perhaps on another node."""
     later = operations.alias()
@@ -146,6 +157,7 @@ def _has_later_attempt() -> ColumnElement[bool]:
     return attempts.correlate(operations).exists()
 
 
+@cache
 def _is_told_by_its_orders() -> ColumnElement[bool]:
     """Return the condition for a rollout that went to its end, and whose failures are all those of its orders."""
     child, target = operations.alias(), rollout_targets.c

@@ -8,7 +8,6 @@ from nanny_ops.control.activity.attention import GuestCounts, Item
 from nanny_ops.control.activity.overview import Overview
 from nanny_ops.control.advisories.attention import CveAttention
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
-from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.maintenance import store as maintenance_store
 
 
@@ -18,7 +17,7 @@ def find(view: FleetView, selected: Sequence[Target] | None) -> list[Item]:
     troubled = {target.patch_id for target in view.targets if view.story_of(target).condition.needs_attention}
     states = [*fleet.states, *(state for state in fleet.seen if state.machine.id in troubled)]
     fleet = replace(fleet, states=sorted(states, key=lambda state: state.rank))
-    guests = guest_search.load(view.tx, view.person, view.now, rated=True)
+    guests = fleet.guests
     if selected is not None:
         ids = {target.id for target in selected}
         fleet, guests = _narrowed(view, fleet, selected), [entry for entry in guests if entry.guest.id in ids]

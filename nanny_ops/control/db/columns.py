@@ -1,10 +1,11 @@
 """Column types and helpers for table declarations."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from sqlalchemy import (
+    JSON,
     BigInteger,
     Column,
     ColumnElement,
@@ -16,10 +17,14 @@ from sqlalchemy import (
     String,
     Table,
     TypeDecorator,
+    literal_column,
     text,
     type_coerce,
 )
 from sqlalchemy.dialects import sqlite
+from sqlalchemy.ext.compiler import compiles
+from sqlalchemy.sql.compiler import SQLCompiler
+from sqlalchemy.sql.functions import FunctionElement
 
 from nanny_ops.protocol.text.clock import from_micros, micros
 
@@ -54,7 +59,12 @@ class Instant(TypeDecorator[datetime]):
         """Write a time as a number."""
         return None if value is None else micros(value)
 
-    def process_result_value(self, value: int | None, _dialect: Dialect) -> datetime | None:
+    def result_processor(self, _dialect: Dialect, _coltype: Any) -> Callable[[Any], datetime | None]:
+        """Return :meth:`read` itself; ``process_result_value`` would take another call for each value."""
+        return self.read
+
+    @staticmethod
+    def read(value: int | None) -> datetime | None:
         """Read a number as a time."""
         return None if value is None else from_micros(value)
 
@@ -72,6 +82,45 @@ class OptionalId(TypeDecorator[str]):
     def process_result_value(self, value: str | None, _dialect: Dialect) -> str:
         """Read NULL as an empty id."""
         return value or ""
+
+
+class JsonText(FunctionElement[str]):
+    """The string under a key of a JSON column, in the form that the condition of a partial index can match.
+
+    ``column[key]`` passes the key as a parameter, so the database would not choose such an index.
+    """
+
+    type = String()
+    inherit_cache = True
+
+    def __init__(self, column: ColumnElement[Any], key: str) -> None:
+        """Take a key that is a constant of the code."""
+        super().__init__(column, literal_column(key))
+
+
+@compiles(JsonText)
+def _json_text(element: JsonText, compiler: SQLCompiler, **options: Any) -> str:
+    column, key = (compiler.process(part, **options) for part in element.clauses)
+    return f"json_extract({column}, '$.{key}')" if compiler.dialect.name == "sqlite" else f"({column} ->> '{key}')"
+
+
+class JsonValues(FunctionElement[list[Any]]):
+    """The values under two or more keys of a JSON column, as a list; SQLite finds them in one pass over the text."""
+
+    type = JSON()
+    inherit_cache = True
+
+    def __init__(self, column: ColumnElement[Any], first: str, second: str, *more: str) -> None:
+        """Take keys that are constants of the code."""
+        super().__init__(column, *map(literal_column, (first, second, *more)))
+
+
+@compiles(JsonValues)
+def _json_values(element: JsonValues, compiler: SQLCompiler, **options: Any) -> str:
+    column, *keys = (compiler.process(part, **options) for part in element.clauses)
+    if compiler.dialect.name == "sqlite":
+        return "json_extract({}, {})".format(column, ", ".join(f"'$.{key}'" for key in keys))
+    return "json_build_array({})".format(", ".join(f"{column} -> '{key}'" for key in keys))
 
 
 def team() -> "Column[str]":

@@ -246,6 +246,8 @@ def _fact(line: fact_store.Fact, now: datetime) -> dict[str, Any]:
 
 def _to_responses(tx: Tx, resources: Sequence[Thing], now: datetime) -> list[dict[str, Any]]:
     """Return objects as responses, guests with their patch status."""
+    if not resources:
+        return []
     kept = patch_status.of_guests(
         tx, [resource for resource in resources if isinstance(resource, proxmox_store.Guest)], now
     )

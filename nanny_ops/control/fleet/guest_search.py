@@ -1,17 +1,18 @@
 """Find guests by words and filters, with the state of their updates."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cache
+from itertools import repeat
 from typing import Any, Literal, NamedTuple
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import left_alone, patch_status, series, usage
+from nanny_ops.control.fleet import patch_status, series, usage
 from nanny_ops.control.fleet.patch_status import Assessment
-from nanny_ops.control.fleet.store import guest_search_store, inventory_store, patch_status_store, proxmox_store
-from nanny_ops.control.fleet.store.evidence_store import REPORTED, Evidence
+from nanny_ops.control.fleet.store import guest_search_store, inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
@@ -90,8 +91,14 @@ SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
     "name": lambda entry: entry.guest.name.casefold(),
     "node": lambda entry: entry.guest.node,
     "status": lambda entry: entry.status,
-    "updates": lambda entry: (-entry.upkeep.waits.security, -entry.upkeep.waits.count, entry.updates != UNKNOWN),
+    "updates": lambda entry: (*most_affected(entry), entry.updates != UNKNOWN),
 }
+
+
+def most_affected(entry: Entry) -> tuple[int, int]:
+    """Return the key that sorts guests by their security updates, and then by all updates."""
+    waits = entry.upkeep.waits
+    return -waits.security, -waits.count
 
 
 def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[Entry]:
@@ -99,38 +106,52 @@ def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[E
 
     Reading their updates triples the time, so unless ``rated`` they are left unknown, for :func:`rate` to read a page.
     """
-    rows = guest_search_store.summaries(tx, person.teams, REPORTED if rated else ())
-    guests = [guest for guest, _, _ in rows]
-    mute = patch_status.unreported(tx, guests, now)
-    assessed = {}
     if rated:
-        evidence = _evidence(tx, person.teams, guests, {guest.id: reported for guest, _, reported in rows})
-        assessed = patch_status.assess(tx, (), guests, mute, now, left_alone.among(evidence))
-    checked = {} if rated else guest_search_store.distributions(tx, person.teams)
+        return load_with_hosts(tx, person, (), now)[0]
+    guests, os_ids = guest_search_store.summaries(tx, person.teams)
+    checked = guest_search_store.distributions(tx, person.teams)
+    systems = [
+        checked.get(patch_status.place_of(guest)) or os_id or _distribution(guest)
+        for guest, os_id in zip(guests, os_ids, strict=True)
+    ]
+    return _entries(tx, person, guests, patch_status.unreported(tx, guests, now), systems, repeat(_NOT_READ))
+
+
+def load_with_hosts(
+    tx: Tx, person: Person, hosts: Sequence[Agent], now: datetime
+) -> tuple[list[Entry], dict[str, Assessment]]:
+    """Return all guests with their updates, and by agent id the patch status of hosts, which is in the same tables."""
+    guests, reports = guest_search_store.with_reports(tx, person.teams)
+    mute = patch_status.unreported(tx, guests, now)
+    of_hosts, assessed, checks = patch_status.assess_fleet(tx, person.teams, hosts, guests, reports, mute, now)
+    systems = map(_known_distribution, guests, assessed, reports, checks)
+    return _entries(tx, person, guests, mute, systems, assessed), of_hosts
+
+
+def _entries(
+    tx: Tx,
+    person: Person,
+    guests: Sequence[GuestSummary],
+    mute: Collection[str],
+    systems: Iterable[str],
+    assessed: Iterable[Assessment],
+) -> list[Entry]:
     clusters = proxmox_store.names(tx, person.teams, "cluster")
     split_tags, entries = cache(lambda text: sorted(tags(text))), []
-    for guest, os_id, _ in rows:
-        found = assessed.get(guest.id, _NOT_READ)
+    for guest, system, found in zip(guests, systems, assessed, strict=False):
         status = UNKNOWN if guest.id in mute else "template" if guest.template else guest.status
-        seen = _system(found).get("id") if rated else checked.get(patch_status.place_of(guest))
-        distribution = seen or os_id or _distribution(guest)
-        if distribution == UNKNOWN and found.left_alone:  # its assessment has nothing of its checks
-            distribution = (evidence[guest.id].checked.get("system") or {}).get("id") or UNKNOWN
         cluster = clusters.get(guest.cluster_pk or "", "")
-        entries.append(Entry(guest, status, cluster, split_tags(guest.tags), distribution, found))
+        entries.append(Entry(guest, status, cluster, split_tags(guest.tags), system, found))
     return entries
 
 
-def _evidence(
-    tx: Tx, teams: Collection[str], guests: Sequence[GuestSummary], reported: Mapping[str, Mapping[str, Any]]
-) -> dict[str, Evidence]:
-    """Return it by id, from the patch statuses that the assessment reads anyway."""
-    statuses = patch_status_store.get_many(tx, teams, [patch_status.place_of(guest) for guest in guests])
-    found = {}
-    for guest in guests:
-        status = statuses.get(patch_status.place_of(guest))
-        found[guest.id] = Evidence(guest.kind, guest.ostype, reported[guest.id], status.body if status else {})
-    return found
+def _known_distribution(
+    guest: GuestSummary, found: Assessment, report: Mapping[str, Any], check: Mapping[str, Any]
+) -> str:
+    distribution = _system(found).get("id") or (report["guest_agent"] or {}).get("os_id") or _distribution(guest)
+    if distribution == UNKNOWN and found.left_alone:  # its assessment has nothing of its checks
+        return (check.get("system") or {}).get("id") or UNKNOWN
+    return distribution
 
 
 def rate(tx: Tx, entries: Sequence[Entry], now: datetime) -> list[Entry]:
@@ -176,7 +197,8 @@ def updates_of(found: Assessment) -> Updates:
     """Return the patch status of a guest or host as one keyword."""
     if found.kept_by:
         return "left_alone"
-    return "security" if found.state == "pending" and found.waits.security else found.state
+    state = found.state
+    return "security" if state == "pending" and found.waits.security else state
 
 
 def _distribution(guest: GuestSummary) -> str:

@@ -8,7 +8,7 @@ One that an admin has excluded, here or by its tag, is still checked for updates
 """
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -102,13 +102,13 @@ def from_outside(evidence: Evidence) -> LeftAlone | None:
 
 def of_guests(tx: Tx, ids: Collection[str]) -> dict[str, LeftAlone]:
     """Return those of some guests that are left alone, by our id; a named script may look after the others."""
-    return among(evidence_store.of_guests(tx, ids))
+    return among(evidence_store.of_guests(tx, ids).items())
 
 
-def among(guests: Mapping[str, Evidence]) -> dict[str, LeftAlone]:
+def among(guests: Iterable[tuple[str, Evidence]]) -> dict[str, LeftAlone]:
     """Return the same for guests whose evidence has been read."""
     found = {}
-    for key, evidence in guests.items():
+    for key, evidence in guests:
         if not evidence.checked.get(NAMED_SCRIPT) and (answer := of(evidence)):
             found[key] = answer
     return found
@@ -125,7 +125,7 @@ def exclusion_of(guest: Guest | GuestSummary | ListedGuest | None, now: datetime
     if guest is None:
         return None
     has_tag = TAG in guest.tags.lower() and TAG in tags(guest.tags)  # the first test is far cheaper
-    stored = stored_exclusion.in_effect(guest.exclusion, now)
+    stored = None if guest.exclusion is None else stored_exclusion.in_effect(guest.exclusion, now)
     if stored is None:
         return Exclusion(has_tag=True) if has_tag else None
     return Exclusion(
@@ -141,6 +141,13 @@ def excluded(tx: Tx, teams: Collection[str], now: datetime) -> set[str]:
     """Return the ids of the teams' guests that have an exclusion."""
     marked = tx.found(("maybe excluded", *teams), lambda: selection_store.maybe_excluded(tx, teams, TAG))
     return {guest.id for guest in marked if exclusion_of(guest, now)}
+
+
+def read_ahead(tx: Tx, teams: Collection[str], guests: Iterable[GuestSummary]) -> None:
+    """Let :func:`excluded` do without a query, for a caller that has read all guests of some teams."""
+    marked = [guest for guest in guests if guest.exclusion is not None or TAG in guest.tags.lower()]
+    by_team = {("maybe excluded", team): [guest for guest in marked if guest.team_id == team] for team in teams}
+    tx.read_ahead({**by_team, ("maybe excluded", *teams): marked})
 
 
 def after_order(
@@ -184,7 +191,7 @@ def _of_container(evidence: Evidence) -> LeftAlone | None:
 
 def _of_virtual_machine(evidence: Evidence) -> LeftAlone | None:
     guest_agent = evidence.reported.get("guest_agent") or {}
-    if system := _disguised(guest_agent):
+    if guest_agent and (system := _disguised(guest_agent)):
         return _with_own_updater(system)
     names = guest_system.system_names(evidence)
     if script_for(names)[0]:  # also by an earlier check, so that a guest agent which fails since remains a problem

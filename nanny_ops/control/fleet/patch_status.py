@@ -20,6 +20,7 @@ from nanny_ops.control.fleet import left_alone, old_qemu
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.left_alone import LeftAlone
 from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
+from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.fleet.store.patch_status_store import PINNED, PatchStatus, Pending, host_key
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.protocol.exclusion import Exclusion
@@ -122,16 +123,15 @@ class Assessment(NamedTuple):
     @property
     def state(self) -> UpkeepState:
         """Return its state by packages, images and applications; those that nobody has asked for do not count."""
-        if self.package_state == "up_to_date" and self.not_running:
-            return "pending"
-        if self.package_state == "up_to_date" and any(item.is_outdated for item in self.applications):
-            return "pending"
-        if self.package_state == "up_to_date" and any(
-            item.fault and item.may_have_update for item in self.applications
-        ):
-            return "pending" if self.images and self.images.pending else "unknown"
-        if self.package_state != "up_to_date" or (images := self.images) is None:
+        if self.package_state != "up_to_date":
             return self.package_state
+        applications, images = self.applications, self.images
+        if self.not_running or any(item.is_outdated for item in applications):
+            return "pending"
+        if any(item.fault and item.may_have_update for item in applications):
+            return "pending" if images and images.pending else "unknown"
+        if images is None:
+            return "up_to_date"
         return "pending" if images.pending else "unknown" if images.unknown else "up_to_date"
 
     @property
@@ -270,17 +270,9 @@ def _of_guest(found: Assessment) -> dict[str, Any]:
 
 
 def assess(
-    tx: Tx,
-    hosts: Sequence[Agent],
-    guests: Sequence[AnyGuest],
-    mute: Collection[str],
-    now: datetime,
-    alone: Mapping[str, LeftAlone] | None = None,
+    tx: Tx, hosts: Sequence[Agent], guests: Sequence[AnyGuest], mute: Collection[str], now: datetime
 ) -> dict[str, Assessment]:
-    """Return the patch status of hosts by agent id and of guests by our id; ``mute`` is from :func:`unreported`.
-
-    A caller that knows which of the guests are left ``alone`` saves reading that.
-    """
+    """Return the patch status of hosts by agent id and of guests by our id; ``mute`` is from :func:`unreported`."""
     if not (hosts or guests):
         return {}
     teams = {item.team_id for item in hosts} | {item.team_id for item in guests}
@@ -290,10 +282,37 @@ def assess(
     pending = patch_status_store.pending(
         tx, teams, scopes, targets if len(keys) <= patch_status_store.MAX_KEYS_PER_QUERY else None
     )
-    known = _known(tx, patch_status_store.get_many(tx, teams, keys.values()), pending, hosts, guests, now, alone)
+    known = _known(tx, patch_status_store.get_many(tx, teams, keys.values()), pending, hosts, guests, now)
     unknown = {item.id for item in guests if item.id in mute}
     unknown |= {item.id for item in hosts if _has_fallen_silent(item, now)}
     return {name: _assess(known, key, unknown=name in unknown) for name, key in keys.items()}
+
+
+def assess_fleet(
+    tx: Tx,
+    teams: Collection[str],
+    hosts: Sequence[Agent],
+    guests: Sequence[selection_store.GuestSummary],
+    reports: Sequence[Mapping[str, Any]],
+    mute: Collection[str],
+    now: datetime,
+) -> tuple[dict[str, Assessment], list[Assessment], list[Mapping[str, Any]]]:
+    """Do the same for whole teams, with one read of each table; ``reports`` has ``Evidence.reported`` of each guest.
+
+    Return the hosts by agent id, the guests in their order, and the body of each guest's stored status.
+    """
+    kept, places = patch_status_store.of_teams(tx, teams), list(map(place_of, guests))
+    checks: list[Mapping[str, Any]] = [status.body if status else {} for status in map(kept.get, places)]
+    alone = left_alone.among(
+        (guest.id, Evidence(guest.kind, guest.ostype, report, check))
+        for guest, report, check in zip(guests, reports, checks, strict=True)
+    )
+    known = _known(tx, kept, patch_status_store.pending(tx, teams), hosts, guests, now, alone)
+    return (
+        {host.id: _assess(known, place_of(host), unknown=_has_fallen_silent(host, now)) for host in hosts},
+        [_assess(known, place, unknown=guest.id in mute) for place, guest in zip(places, guests, strict=True)],
+        checks,
+    )
 
 
 def scanned_by(kept: PatchStatus | None, known: Mapping[str, Agent]) -> Agent | None:
@@ -345,9 +364,7 @@ def _assess(known: _Lookup, key: TargetId, *, unknown: bool) -> Assessment:
     if alone := known.left_alone.get(key):
         blank = PatchStatus(scope=key[0], target=key[1], team_id="", trouble=alone.reason)
         return Assessment(blank, NONE_PENDING, "unknown", alone.reason, left_alone=alone, exclusion=exclusion)
-    kept = known.upkeep.get(key)
-    if kept is None:
-        kept = PatchStatus(scope=key[0], target=key[1], team_id="")
+    kept = known.upkeep.get(key) or PatchStatus(scope=key[0], target=key[1], team_id="")
     scanner = scanned_by(kept, known.agents)
     if scanner is not None and scanner.status == "revoked":
         kept = PatchStatus(scope=key[0], target=key[1], team_id="", trouble=REVOKED.format(scanner.hostname))
@@ -357,13 +374,15 @@ def _assess(known: _Lookup, key: TargetId, *, unknown: bool) -> Assessment:
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
         caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
         state, reason = "unknown", f"{caveat} {reason}".strip()
-    reason = " ".join([reason, *(item.fault for item in kept.application_statuses if item.fault)]).strip()
+    if kept.applications:
+        reason = " ".join([reason, *(item.fault for item in kept.application_statuses if item.fault)])
+    reason = reason.strip()
     if exclusion is not None:
         reason = f"It {exclusion.describe()}. {reason}".strip()
     has_old_qemu = old_qemu.runs(known.tx, kept)
     proxmox = known.proxmox.get(key[1])
     waiting = () if proxmox is None else _not_running(known.tx, kept, scanner)
-    return Assessment(kept, waits, state, reason, proxmox, has_old_qemu, exclusion=exclusion, not_running=waiting)
+    return Assessment(kept, waits, state, reason, proxmox, has_old_qemu, None, exclusion, waiting)
 
 
 def _not_running(tx: Tx, node: PatchStatus, agent: Agent | None) -> list[str]:

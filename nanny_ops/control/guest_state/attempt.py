@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
+from functools import cached_property
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
@@ -65,7 +66,11 @@ class Machines:
     def __init__(self, some: Iterable[Machine]) -> None:
         """Index them."""
         self.by_id = {one.id: one for one in some}
-        self.by_place = {one.place: one for one in self.by_id.values()}
+
+    @cached_property
+    def by_place(self) -> dict[TargetId, Machine]:
+        """Return them by the key of their patch status."""
+        return {one.place: one for one in self.by_id.values()}
 
     def at(self, place: TargetId, at: datetime) -> Machine | None:
         """Return the machine at a place, unless an earlier guest had that VMID at the time."""

@@ -28,9 +28,11 @@ NOT_RUN = {"missed": Mark.MISSED, "blocked": Mark.MISSED, "failed": Mark.MISSED,
 class History:
     """That of some teams, from ``first_day`` to ``today``."""
 
-    def __init__(self, tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> None:
-        """Read it."""
-        self.teams, self.machines, self._now = teams, Machines(store.machines(tx, teams)), now
+    def __init__(
+        self, tx: Tx, teams: Collection[str], machines: Sequence[Machine], settings: Settings, now: datetime
+    ) -> None:
+        """Read it; ``machines`` are all guests and hosts of the teams."""
+        self.teams, self.machines, self._now = teams, Machines(machines), now
         self._schedules = {one.id: one for team_id in teams for one in schedule_store.filter_by(tx, team_id=team_id)}
         self._zones = {team_id: wording.zone_of(tx, team_id) for team_id in teams}
         self._zones |= {key: wording.zone_of(tx, one.team_id, one.window_id) for key, one in self._schedules.items()}
@@ -109,6 +111,8 @@ class History:
 
     def _not_planned(self) -> Iterator[Attempt]:
         """Yield the machines that the plan of a run has left out; a plan keeps only their targets and names."""
+        if not any(rollout.skipped for rollout in self._rollouts.values()):
+            return
         named = defaultdict[tuple[str, str, str], list[Machine]](list)
         for one in self.machines.by_id.values():
             named[one.team_id, one.target if one.vmid else "host", one.name].append(one)

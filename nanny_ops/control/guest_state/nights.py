@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
+from operator import attrgetter
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
@@ -49,12 +50,15 @@ def in_order(history: History, first: Sequence[str]) -> list[Machine]:
         worst[one.machine.id] = min(key, worst.get(one.machine.id, key))
     places = {key: place for place, key in enumerate(first)}
 
-    def rank(one: Machine) -> tuple[int, tuple[int, float], bool, str, str]:
-        trouble = worst.get(one.id, (len(Mark), 0.0))
-        return places.get(one.id, len(first)), trouble, one.id not in history.last, one.name.casefold(), one.id
-
-    machines = history.machines.by_id.values()
-    return sorted((one for one in machines if one.vmid or one.id in history.last or one.id in worst), key=rank)
+    last, untroubled = history.last, (len(Mark), 0.0)
+    listed = [one for one in history.machines.by_id.values() if one.vmid or one.id in last or one.id in worst]
+    # One stable sort for each criterion, the least important first: keys of one string are compared far faster.
+    listed.sort(key=attrgetter("id"))
+    listed.sort(key=lambda one: one.name.casefold())
+    listed.sort(key=lambda one: one.id not in last)
+    notable = [one for one in listed if one.id in places or one.id in worst]
+    notable.sort(key=lambda one: (places.get(one.id, len(first)), worst.get(one.id, untroubled)))
+    return notable + [one for one in listed if one.id not in places and one.id not in worst]
 
 
 def table(tx: Tx, history: History, machines: Sequence[Machine]) -> Nights:

@@ -1,21 +1,24 @@
 """Patches, rollouts and runs as far as they say how a night has ended, and the marks "seen"."""
 
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple
 
 from sqlalchemy import ColumnElement, Select, case, func, select, update
 
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import agents, operations
+from nanny_ops.control.db.tables.core import IS_APPLIED_PATCH, agents, operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.tables.schedule import schedule_runs
+from nanny_ops.control.fleet.patch_status import place_of
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.inventory_store import chunks
-from nanny_ops.control.fleet.store.patch_status_store import PatchStatus, host_key
+from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
+from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.schedules.store.schedule_run_store import Run
@@ -102,25 +105,29 @@ class Planned(NamedTuple):
 
 def guests_among(tx: Tx, ids: Collection[str]) -> list[Machine]:
     """Return a few guests, without templates and destroyed ones."""
-    return _guests(tx, guests.c.id.in_(ids))
+    query = select(*guests.c[GuestSummary._fields]).where(guests.c.id.in_(ids), guests.c.gone_at.is_(None))
+    return machines(map(GuestSummary._make, tx.connection.execute(query)))
 
 
-def _guests(tx: Tx, chosen: ColumnElement[bool]) -> list[Machine]:
-    query = select(*guests.c["id", "team_id", "name", "node", "scope", "kind", "vmid", "created_at", "status"])
-    query = query.where(chosen, guests.c.gone_at.is_(None), guests.c.template.is_not(True))
-    return [
-        Machine(key, team_id, name or str(vmid), node, scope, f"{kind}:{vmid}", vmid, since, status == "stopped")
-        for key, team_id, name, node, scope, kind, vmid, since, status in tx.connection.execute(query).all()
+def machines(some: Iterable[GuestSummary], hosts: Iterable[Agent] = ()) -> list[Machine]:
+    """Return guests and the hosts of agents as machines, without templates."""
+    found = [
+        Machine(
+            one.id,
+            one.team_id,
+            one.name or str(one.vmid),
+            one.node,
+            one.scope,
+            f"{one.kind}:{one.vmid}",
+            one.vmid,
+            one.created_at,
+            one.status == "stopped",
+        )
+        for one in some
+        if not one.template
     ]
-
-
-def machines(tx: Tx, teams: Collection[str]) -> list[Machine]:
-    """Return guests and hosts, without templates, destroyed guests and revoked agents."""
-    hosts = select(*agents.c["id", "team_id", "hostname", "created_at"], _SCOPE.label("scope"))
-    hosts = hosts.where(agents.c.team_id.in_(teams), agents.c.status != "revoked")
-    return _guests(tx, guests.c.team_id.in_(teams)) + [
-        Machine(row.id, row.team_id, row.hostname, row.hostname, row.scope, host_key(row.id), None, row.created_at)
-        for row in tx.connection.execute(hosts)
+    return found + [
+        Machine(one.id, one.team_id, one.hostname, one.hostname, *place_of(one), None, one.created_at) for one in hosts
     ]
 
 
@@ -129,18 +136,18 @@ def _patches(*conditions: ColumnElement[bool]) -> Select[Any]:
     query = select(*columns, _LEVEL.label("level"), operations.c.outcome, _SCOPE.label("scope"))
     return query.join(agents, agents.c.id == operations.c.agent_id).where(
         *conditions,
-        operations.c.kind == "patch",
+        IS_APPLIED_PATCH,
         operations.c.finished_at.is_not(None),
         (operations.c.status != Status.CANCELLED) | operations.c.started_at.is_not(None),
-        operations.c.request["mode"].as_string() == "apply",
         operations.c.request["clone_only"].as_boolean().is_(None),
         _IS_DECLINED_DOWNGRADE.is_not(True),
     )
 
 
 def _of(some: Collection[Machine]) -> ColumnElement[bool]:
-    """Return a condition that the orders of some machines meet, and those of their VMIDs in other clusters."""
-    chosen = operations.c.vmid.in_({one.vmid for one in some if one.vmid})
+    """Return a condition that the patches of some machines meet, and those of their VMIDs in other clusters."""
+    # SQLite uses a partial index for a branch of OR only if that branch has the index's condition.
+    chosen = operations.c.vmid.in_({one.vmid for one in some if one.vmid}) & IS_APPLIED_PATCH
     found = chosen | operations.c.guest_id.in_([one.id for one in some])
     if hosts := [one.id for one in some if not one.vmid]:
         found |= operations.c.agent_id.in_(hosts) & (operations.c.target == "host")

@@ -75,7 +75,7 @@ def micros(instant: datetime) -> int:
 
 def from_micros(value: int) -> datetime:
     """Convert microseconds since 1970 to a time."""
-    return EPOCH + timedelta(microseconds=value)
+    return EPOCH + value * TICK  # twice as fast as the constructor, and called for each time in each row
 
 
 def from_seconds(seconds: float) -> datetime:

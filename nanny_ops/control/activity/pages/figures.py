@@ -6,7 +6,7 @@ from typing import NamedTuple
 from nanny_ops.control.activity.attention import GUESTS, GuestCounts
 from nanny_ops.control.activity.overview import Overview
 from nanny_ops.control.fleet import guest_search
-from nanny_ops.control.fleet.guest_search import Entry, Updates
+from nanny_ops.control.fleet.guest_search import Updates
 from nanny_ops.control.guest_state.store import Machine
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -58,9 +58,10 @@ def _current(guests: GuestCounts) -> Figure:
     return Figure("Guests up to date", updates["up_to_date"], note, "plain", f"{GUESTS}?sort=updates", total)
 
 
-def conditions(fleet: Overview, guests: Sequence[Entry], machines: Sequence[Machine]) -> dict[str, tuple[str, str]]:
+def conditions(fleet: Overview, machines: Sequence[Machine]) -> dict[str, tuple[str, str]]:
     """Return words and tone for each of some machines, by its id."""
-    entries = {entry.guest.id: entry for entry in guests}
+    ids = {machine.id for machine in machines}
+    entries = {entry.guest.id: entry for entry in fleet.guests if entry.guest.id in ids}
     unwell = {one.machine.id: one.condition for one in (*fleet.states, *fleet.seen) if one.condition.needs_attention}
 
     def condition(key: str) -> tuple[str, str]:

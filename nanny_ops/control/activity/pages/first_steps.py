@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from nanny_ops.control.activity.overview import Overview
-from nanny_ops.control.console.display import instant, short
+from nanny_ops.control.console.display import short
 from nanny_ops.control.console.page import Visit
 from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.notifications import store as notification_store
@@ -28,9 +28,9 @@ class Step:
     may: bool = True
 
 
-async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> list[Step]:
+async def list_steps(visit: Visit, fleet: Overview) -> list[Step]:
     """Return the steps; none once all are done, or a month after the first node has joined."""
-    person, joined = visit.person, [at for agent in fleet.agents if (at := instant(agent.enrolled_at))]
+    person, joined = visit.person, [agent.created_at for agent in fleet.agents]
     if joined and min(joined) < visit.now - SHOWN_FOR:
         return []
     patched, targets = await visit.control.database.read(
@@ -38,6 +38,7 @@ async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> 
     )
     operates, reports = bool(person.teams_as("operator")), any(to.enabled and "digest" in to.rules for to in targets)
     planned = [item for item in fleet.schedules if item.policy.mode == "apply" and item.state != "finished"]
+    guests = fleet.guests
     join = "One command on the node installs the agent and connects it."
     when = "A preview shows what the schedule will do to each guest."
     report = "The report of each patch run lists the problems and the installed updates."

@@ -9,7 +9,6 @@ from nanny_ops.control.activity.overview import Overview
 from nanny_ops.control.activity.pages import figures, first_steps
 from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
-from nanny_ops.control.fleet.pages.guest import all_guests
 from nanny_ops.control.guest_state import nights, seen
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.http.page import Listed
@@ -34,8 +33,8 @@ def _markable(visit: Visit, fleet: Overview) -> list[State]:
 @directory.page("Overview", "fleet#in-the-console", also="status home")
 async def show_overview(visit: AsVisit, offset: Annotated[int, Query(ge=0)] = 0, items: str = "") -> Response:
     """Show the overview with a page of the twelve weeks; with ``items``, list the entries of all guests."""
-    guests, found = await all_guests(visit), await _load(visit)
-    counts = attention.GuestCounts(guests)
+    found = await _load(visit)
+    counts = attention.GuestCounts(found.guests)
     most = len(found.states) if items else overview.MAX_SHOWN
     problems = attention.list_items(found, counts, most)
     machines = nights.in_order(
@@ -46,11 +45,11 @@ async def show_overview(visit: AsVisit, offset: Annotated[int, Query(ge=0)] = 0,
     return visit.render(
         "overview.html",
         fleet=found,
-        steps=await first_steps.list_steps(visit, found, guests),
+        steps=await first_steps.list_steps(visit, found),
         figures=figures.of(found, counts),
         nights=await visit.control.database.read(lambda tx: nights.table(tx, found.history, shown)),
         listed=Listed[object](items=[], total=len(machines), limit=ROWS, offset=offset),
-        conditions=figures.conditions(found, guests, shown),
+        conditions=figures.conditions(found, shown),
         guests=counts,
         looked_after=counts.without(found.unpatched),
         deferred={entry.guest.id: attention.why_deferred(found, entry) for entry in counts.exposed[:EXPOSED]},

@@ -1,10 +1,11 @@
 """The overview for ``nanny-ops status``, with the list of the console's first page."""
 
 from dataclasses import replace
+from datetime import timedelta
 
-from nanny_ops.control.activity import attention, overview
+from nanny_ops.control.activity import attention, order_history, overview
+from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.guest_state import nights, seen
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
@@ -23,12 +24,13 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
 
     def load(tx: Tx) -> FleetOverview:
         fleet = overview.load(tx, person, control.settings, now)
-        guests = attention.GuestCounts(guest_search.load(tx, person, now, rated=True))
+        guests = attention.GuestCounts(fleet.guests)
         runs = [
             NextRun(schedule=schedule.name, start=schedule.next.start, local_start=schedule.next.local_start)
             for schedule in fleet.schedules
             if schedule.next
         ]
+        last_day = order_history.visible(person, since=now - timedelta(days=1))
         machines = fleet.history.machines.by_id
         data_loss = [_record(item, control) for item in attention.with_data_loss(fleet)]
         return FleetOverview(
@@ -42,11 +44,11 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             weak_symptoms=fleet.weak_symptoms,
             history=nights.in_words(fleet.history),
             agents=len(fleet.agents),
-            healthy_agents=sum(agent.condition == "healthy" for agent in fleet.agents),
+            healthy_agents=len(overview.healthy_ids(tx, fleet.agents, now)),
             guests=dict(guests.statuses),
             updates={state: count for state, count in guests.updates.items() if state},
-            orders=fleet.last_day,
-            rolled_back=fleet.rolled_back,
+            orders=activity_store.count_by_status(tx, last_day),
+            rolled_back=activity_store.count_rolled_back(tx, last_day),
             next_runs=sorted(runs, key=lambda run: run.start),
             paused=[schedule.name for schedule in fleet.schedules if schedule.state == "paused"],
             unprotected_schedules=[

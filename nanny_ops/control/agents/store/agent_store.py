@@ -110,6 +110,12 @@ def page(
     return [Agent(*row) for row in rows], total_of(tx, agents, condition, len(rows), limit, offset)
 
 
+def of_teams(tx: Tx, teams: Collection[str]) -> Sequence[Agent]:
+    """Return all agents of some teams by name; a transaction that only reads does so once."""
+    query = ALL.where(agents.c.team_id.in_(teams)).order_by(agents.c.hostname, agents.c.id)
+    return tx.found(("agents of", *teams), lambda: [Agent(*row) for row in tx.connection.execute(query).all()])
+
+
 def is_name_taken(tx: Tx, team_id: str, hostname: str) -> bool:
     """Return whether an agent of a team has a host name and is not revoked."""
     same = exists().where(agents.c.team_id == team_id, func.lower(agents.c.hostname) == hostname.lower())

@@ -1,5 +1,6 @@
 """Which reports are current: those of an agent that is revoked, silent or in another cluster are not."""
 
+from collections import defaultdict
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from functools import cache
@@ -17,6 +18,8 @@ SILENCE = timedelta(seconds=OFFLINE_AFTER)
 TABLES: dict[Noun, Table] = {"cluster": clusters, "node": nodes, "guest": guests, "storage": storages}
 #: Maximum number of objects that one query names.
 CHUNK = 500
+#: Made once, since an alias copies each column of its table.
+_ALIASES = agents.alias(), reporters.alias(), scopes.alias()
 
 
 def is_unreported(table: Table, now: datetime) -> ColumnElement[bool]:
@@ -29,7 +32,7 @@ def is_unreported(table: Table, now: datetime) -> ColumnElement[bool]:
 
 
 def _is_unreported_since(table: Table, since: datetime | ColumnElement[datetime]) -> ColumnElement[bool]:
-    reporting, last, place = agents.alias(), reporters.alias(), scopes.alias()
+    reporting, last, place = _ALIASES
     key = table.c.id if table is clusters else table.c.scope
     responsive = or_(reporting.c.last_seen.is_(None), reporting.c.last_seen >= since)
     is_here = func.coalesce(reporting.c.cluster_pk, reporting.c.id) == key
@@ -63,9 +66,9 @@ def unreported_ids(tx: Tx, noun: Noun, resources: Iterable[Any], now: datetime) 
 
     Guests with the same node and reporter share the answer, so it is queried once for all of them.
     """
-    groups: dict[tuple[str, ...], list[str]] = {}
+    groups = defaultdict[tuple[str, ...], list[str]](list)
     for resource in resources:
-        groups.setdefault(_reporting_key(noun, resource), []).append(resource.id)
+        groups[_reporting_key(noun, resource)].append(resource.id)
     first = {ids[0]: ids for ids in groups.values()}
     found: set[str] = set()
     requested = sorted(first)

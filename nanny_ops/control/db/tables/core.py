@@ -13,11 +13,13 @@ from sqlalchemy import (
     String,
     Table,
     Text,
+    literal_column,
 )
 
 from nanny_ops.control.db.columns import (
     Id,
     Instant,
+    JsonText,
     OptionalId,
     Sequence,
     instants,
@@ -264,6 +266,7 @@ release_signatures = Table(
     Column("added_by", Id),
 )
 
+_APPLIED = "kind = 'patch' AND json_extract(request, '$.mode') = 'apply'"
 operations = Table(
     "operations",
     metadata,
@@ -313,6 +316,13 @@ operations = Table(
     Column("guest_id", Id),
     partial_index("ix_operations_guest_id", "guest_id", where="guest_id IS NOT NULL"),
     Index("ix_operations_status_expires_at", "status", "expires_at"),
+    # With ``kind``, SQLite prefers them to the indexes of all orders.
+    partial_index("ix_operations_applied", "team_id", "kind", "created_at", where=_APPLIED),
+    partial_index("ix_operations_applied_vmid", "vmid", "kind", where=_APPLIED),
+)
+#: The condition for a patch that is not a dry run. It is that of two indexes, so it has no parameters.
+IS_APPLIED_PATCH = (operations.c.kind == literal_column("'patch'")) & (
+    JsonText(operations.c.request, "mode") == literal_column("'apply'")
 )
 
 package_changes = Table(

@@ -19,8 +19,9 @@ class _OpenEnd(Instant):
     def process_bind_param(self, value: datetime | None, dialect: Dialect) -> int | None:
         return _STORED_INDEFINITELY if value == INDEFINITELY else super().process_bind_param(value, dialect)
 
-    def process_result_value(self, value: int | None, dialect: Dialect) -> datetime | None:
-        return INDEFINITELY if value == _STORED_INDEFINITELY else super().process_result_value(value, dialect)
+    @staticmethod
+    def read(value: int | None) -> datetime | None:
+        return INDEFINITELY if value == _STORED_INDEFINITELY else Instant.read(value)
 
 
 windows = Table(

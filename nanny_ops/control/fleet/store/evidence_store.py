@@ -5,6 +5,7 @@ from typing import Any, NamedTuple
 
 from sqlalchemy import Text, cast, select
 
+from nanny_ops.control.db.columns import JsonValues
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests
@@ -18,6 +19,7 @@ RESTRICTION = "agent_restriction"
 #: The keys that are read of a guest's body, and of the body of its patch status.
 REPORTED = ("guest_agent", "agent", "has_entrypoint")
 CHECKED = ("system", APPLIANCE, NAMED_SCRIPT, RESTRICTION)
+REPORTED_VALUES = JsonValues(guests.c.body, *REPORTED)
 
 
 class Evidence(NamedTuple):
@@ -34,13 +36,13 @@ def of_guests(tx: Tx, ids: Collection[str]) -> dict[str, Evidence]:
     target = guests.c.kind + ":" + cast(guests.c.vmid, Text)
     query = (
         select(guests.c.id, guests.c.kind, guests.c.ostype)
-        .add_columns(*(guests.c.body[key] for key in REPORTED), *(upkeep.c.body[key] for key in CHECKED))
+        .add_columns(REPORTED_VALUES, JsonValues(upkeep.c.body, *CHECKED))
         .outerjoin_from(guests, upkeep, (upkeep.c.scope == guests.c.scope) & (upkeep.c.target == target))
     )
     found = {}
     for chunk in chunks(list(ids)):
-        for key, kind, ostype, *values in tx.connection.execute(query.where(guests.c.id.in_(chunk))):
-            reported = dict(zip(REPORTED, values, strict=False))
-            checked = dict(zip(CHECKED, values[len(REPORTED) :], strict=True))
+        for key, kind, ostype, of_guest, of_status in tx.connection.execute(query.where(guests.c.id.in_(chunk))):
+            reported = dict(zip(REPORTED, of_guest, strict=True))
+            checked = dict(zip(CHECKED, of_status, strict=True)) if of_status else {}
             found[key] = Evidence(kind, ostype, reported, checked)
     return found

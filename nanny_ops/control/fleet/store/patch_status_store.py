@@ -84,7 +84,7 @@ class PatchStatus:
         return str(self.body.get("unreadable", ""))
 
 
-@dataclass
+@dataclass(slots=True)
 class Pending:
     """Numbers of a target's pending updates: all, known security updates, and those where that is unknown."""
 
@@ -205,7 +205,7 @@ def pending(
     found: dict[TargetId, Pending] = {}
     for target, agent_id, count, security, decided in tx.connection.execute(
         select(*keys, *counted).where(chosen).group_by(*keys)
-    ):
+    ).all():
         if agent_id not in members:  # revoked
             continue
         key = TargetId(members[agent_id], target_key(agent_id, target))

@@ -43,6 +43,7 @@ class GuestSummary(NamedTuple):
     unknown_since: datetime | None
     pool: str | None
     template: bool | None
+    created_at: datetime
     exclusion: dict[str, Any] | None = None
     former_scope: str | None = None
 

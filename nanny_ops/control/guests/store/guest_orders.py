@@ -4,7 +4,7 @@ An order names a VMID, and is for the guest that has this VMID now. When that gu
 id as ``guest_id``.
 """
 
-from sqlalchemy import ColumnElement, func, select
+from sqlalchemy import ColumnElement, and_, func, select
 
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.proxmox import guests
@@ -23,11 +23,14 @@ GUEST_ID = func.coalesce(
 )
 
 
-def of_joined_guest() -> ColumnElement[bool]:
-    """Return the condition that joins the table of guests to their orders."""
+def of_joined_guest(*only: ColumnElement[bool]) -> ColumnElement[bool]:
+    """Return the condition that joins the table of guests to their orders, or ``only`` to some of them.
+
+    SQLite uses a partial index for a branch of OR only if that branch has the index's condition.
+    """
     # Before 0.6.0, a guest of the other kind took the row of its predecessor, with a new time of creation.
     in_place = (operations.c.vmid == guests.c.vmid) & (operations.c.created_at >= guests.c.created_at)
-    return (operations.c.guest_id == guests.c.id) | (in_place & (guests.c.id == GUEST_ID))
+    return and_(operations.c.guest_id == guests.c.id, *only) | and_(in_place, *only, guests.c.id == GUEST_ID)
 
 
 def of_guest(guest_id: str) -> ColumnElement[bool]:

@@ -13,7 +13,6 @@ from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import agent_problem, missing_agent
-from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.presence.absence import Absences, Cause
 from nanny_ops.control.fleet.store import agent_problem_store
 from nanny_ops.control.fleet.store.inventory_store import ABANDONED_DAYS
@@ -43,7 +42,7 @@ MAX_NAMED = 4
 
 def find(tx: Tx, team_id: str, settings: Settings, now: datetime) -> Iterator[Problem]:
     """Yield the problems of a team's agents."""
-    enrolled, absences = agent_store.page(tx, [team_id], MAX_ROWS, 0)[0], Absences(tx, team_id)
+    enrolled, absences = agent_store.of_teams(tx, [team_id]), Absences(tx, team_id)
     active = [agent for agent in enrolled if agent.status != "revoked"]
     reporting = []
     for agent in active:

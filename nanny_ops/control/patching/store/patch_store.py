@@ -7,7 +7,7 @@ from typing import Any
 from sqlalchemy import insert, select, update
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import operations, package_changes, patch_reports
+from nanny_ops.control.db.tables.core import IS_APPLIED_PATCH, operations, package_changes, patch_reports
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch import PackageChange
@@ -74,6 +74,6 @@ def baseline_of(tx: Tx, order_id: str) -> str:
 
 def has_patched_guest(tx: Tx, teams: Collection[str]) -> bool:
     """Return whether a patch of a guest, other than a dry run, has succeeded in these teams."""
-    done = (operations.c.kind == "patch") & (operations.c.status == Status.COMPLETED) & operations.c.vmid.is_not(None)
-    applied = operations.c.team_id.in_(teams) & (operations.c.request["mode"].as_string() == "apply")
+    done = (operations.c.status == Status.COMPLETED) & operations.c.vmid.is_not(None)
+    applied = operations.c.team_id.in_(teams) & IS_APPLIED_PATCH
     return tx.connection.execute(select(operations.c.id).where(done, applied).limit(1)).first() is not None

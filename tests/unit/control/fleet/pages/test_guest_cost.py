@@ -1,18 +1,20 @@
 """The rows that the guest list and the overview read as the fleet grows."""
 
 from collections.abc import Callable
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import pytest
 
 from nanny_ops.control.activity import overview
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import operations
-from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.fleet import guest_search, left_alone, patch_status
 from nanny_ops.control.fleet.pages.guest import columns_of
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
-from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.guest_state import nights
+from nanny_ops.control.patching.store import package_store, patch_store
 from nanny_ops.control.patching.store.package_store import Package
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.exclusion import TAG
@@ -21,6 +23,7 @@ from tests.unit.control.cost import cost_of
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 MORE = range(1000, 1040)
+DRY_RUNS = 1000
 
 
 def add_guest(tx: Tx, vmid: int, now: datetime, left_because: str, tags: str = "") -> None:
@@ -73,4 +76,38 @@ def test_one_excluded_guest_does_not_make_the_overview_read_all_fixes(database: 
     def read(tx: Tx) -> None:
         assert overview.load(tx, PERSON, Settings(), now).held.fixes == {"guest-200": 1, "guest-201": 1}
 
-    assert rows_per_guest(database, now, read) == 1
+    assert rows_per_guest(database, now, read) == 3  # the guest, its status and its counts
+
+
+def test_the_overview_has_the_guests_and_hosts_of_the_lists(database: Database, now: datetime) -> None:
+    shown = database.read_now(lambda tx: overview.load(tx, PERSON, Settings(), now))
+    plain = database.read_now(lambda tx: guest_search.load(tx, PERSON, now, rated=False))
+    assert shown.guests == database.read_now(lambda tx: guest_search.rate(tx, plain, now))
+    assert shown.hosts
+    assert shown.hosts == database.read_now(lambda tx: patch_status.assess(tx, shown.agents, (), (), now))
+    assert shown.unpatched == database.read_now(lambda tx: left_alone.excluded(tx, [TEAM], now)) == {"guest-201"}
+
+
+def read_overview(tx: Tx, now: datetime) -> None:
+    history = overview.load(tx, PERSON, Settings(), now).history
+    nights.table(tx, history, [history.machines.by_id["guest-200"]])
+    patch_store.has_patched_guest(tx, [TEAM])
+
+
+def read_columns(tx: Tx, now: datetime) -> None:
+    columns_of(tx, guest_search.load(tx, PERSON, now, rated=False), Settings(), now)
+
+
+@pytest.mark.parametrize("read", [read_overview, read_columns])
+def test_dry_runs_are_not_visited(database: Database, now: datetime, read: Callable[[Tx, datetime], None]) -> None:
+    def add_dry_runs(tx: Tx) -> None:
+        check = tx.connection.execute(operations.select().filter_by(id="check")).one()._asdict()
+        then = now - timedelta(weeks=1)
+        check |= {"agent_id": "a1", "target": "qemu:200", "vmid": 200, "created_at": then, "finished_at": then}
+        tx.connection.execute(operations.insert(), [check | {"id": f"check-{number}"} for number in range(DRY_RUNS)])
+
+    database.write_now(lambda tx: tx.connection.execute(guests.update().values(created_at=now - timedelta(weeks=2))))
+    cost_of(database, lambda tx: read(tx, now))  # a connection's first read also loads the schema
+    before = cost_of(database, lambda tx: read(tx, now))
+    database.write_now(add_dry_runs)
+    assert cost_of(database, lambda tx: read(tx, now)).steps - before.steps < DRY_RUNS
