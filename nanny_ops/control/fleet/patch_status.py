@@ -31,7 +31,8 @@ from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.views.image import ImageCounts
 from nanny_ops.protocol.views.updater import ApplicationStatus
-from nanny_ops.protocol.views.upkeep import UpkeepRow, UpkeepState
+from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.upkeep_state import UpkeepState
 
 #: The age from which the result of a scan is stale.
 STALE = timedelta(days=7)

@@ -9,7 +9,7 @@ from typing import Any
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
-from nanny_ops.protocol.views.upkeep import UpkeepState
+from nanny_ops.protocol.views.upkeep_state import UpkeepState
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from nanny_ops.protocol.condition import Condition, Story
-from nanny_ops.protocol.views.upkeep import UpkeepState
+from nanny_ops.protocol.views.upkeep_state import UpkeepState
 
 #: Default and maximum number of rows in a response.
 DEFAULT_LIMIT, MAX_LIMIT = 1000, 2000

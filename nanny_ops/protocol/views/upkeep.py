@@ -1,16 +1,12 @@
 """The patch status of hosts and guests."""
 
 from dataclasses import dataclass, field
-from typing import Literal
 
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.views.image import ImageCounts
 from nanny_ops.protocol.views.updater import ApplicationStatus
-
-#: ``unknown``: not checked recently, not completely, or only by an agent that is revoked or offline.
-UpkeepState = Literal["up_to_date", "pending", "unknown"]
-Support = Literal["supported", "ending", "ended", "rolling", "unknown"]
+from nanny_ops.protocol.views.upkeep_state import Support, UpkeepState
 
 
 @dataclass(frozen=True, kw_only=True)

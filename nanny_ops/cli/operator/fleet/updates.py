@@ -32,7 +32,7 @@ from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.views.updater import ApplicationStatus
-from nanny_ops.protocol.views.upkeep import Support, UpkeepState
+from nanny_ops.protocol.views.upkeep_state import Support, UpkeepState
 
 app = Noun("Pending updates and restarts.", cls=with_default("list"), no_args_is_help=False)
 COLUMNS: dict[str, Column] = {

@@ -15,7 +15,8 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.state import Control
-from nanny_ops.protocol.views.upkeep import Support, UpkeepRow, UpkeepState
+from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.upkeep_state import Support, UpkeepState
 
 router = Router(prefix="/api/upkeep", tags=["upkeep"])
 

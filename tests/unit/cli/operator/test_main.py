@@ -141,3 +141,4 @@ def test_a_list_loads_nothing_that_it_does_not_need() -> None:
     assert "httpx" in found
     assert found & {"pydantic", "pygments", "click", "markdown_it"} == set()
     assert found & {"nanny_ops.protocol.patch", "nanny_ops.protocol.patch_report"} == set()
+    assert found & {"nanny_ops.protocol.verdict", "nanny_ops.protocol.views.upkeep"} == set()
