@@ -62,8 +62,7 @@ def duplicated(tx: Tx, found: Sequence[Agent], now: datetime) -> Mapping[str, Du
 
 def unread(tx: Tx, found: Sequence[Agent]) -> Mapping[str, list[UnreadSection]]:
     """Return, by agent id, the sections of Proxmox VE that agents cannot read, with the reason."""
-    ids = [agent.id for agent in found]
-    lines = tx.found(("unread sections", *ids), lambda: fact_store.section_failures(tx, ids, FIRST))
+    lines = fact_store.section_failures(tx, [agent.id for agent in found], FIRST)
     return {
         agent_id: [
             UnreadSection(section=fact.section, state=fact.state, privilege=fact.privilege, reason=fact.reason)

@@ -45,7 +45,7 @@ def find(tx: Tx, agents: Sequence[Agent]) -> dict[str, list[AgentProblem]]:
     """Return the problems of each agent, the gravest first; a revoked one has none."""
     ids = [agent.id for agent in agents]
     unread, policies = agent_service.unread(tx, agents), agent_problem_store.policies(tx, ids)
-    missing = tx.found(("missing privileges", *ids), lambda: agent_problem_store.missing_privileges(tx, ids))
+    missing = agent_problem_store.missing_privileges(tx, ids)
     return {
         agent.id: []
         if agent.status == "revoked"
