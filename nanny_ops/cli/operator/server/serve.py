@@ -106,7 +106,7 @@ def tune_interpreter() -> None:
     # The loaded code never becomes garbage, and a full collection visits every object of every stream.
     gc.freeze()
     # A page of a large fleet holds tens of thousands of objects for a moment; they should be gone before a collection.
-    gc.set_threshold(50_000, 1, 4)
+    gc.set_threshold(100_000, 1, 2)
 
 
 def allow_open_files() -> None:
