@@ -154,17 +154,15 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     unseen = [state for state in states if state.machine.id not in marked]
     halts = _halts(tx, stopped, [state for state in unseen if state.tone != "ok"][:MAX_SHOWN])
     is_halted = bool(stopped) or any(row.state in STOPPED for row in maintenances)
-    recent = maintenance_store.recent(tx, person.teams, now - FAILURES_FOR)
-    progress = {order.id: maintenance_store.progress_of(order) for order in recent}
+    progress = _progress(tx, person, now)
     clusters = fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items
-    unreported = {cluster["id"] for cluster in clusters if cluster["status"] == "unknown"}
     return Overview(
         clusters=clusters,
         nodes=_nodes(tx, person, "offline", now) + _nodes(tx, person, "unknown", now),
         full_storages=fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(full=True), now).items,
         failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
         agents=active,
-        successors=healthy_ids(tx, [agent for agent in active if agent.cluster_pk in unreported], now),
+        successors=_successors(tx, active, clusters, now),
         hosts=hosts,
         guests=guests,
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
@@ -192,6 +190,11 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         running=running.find(tx, person),
         due_soon=set() if is_halted else _due_soon(tx, person, schedules, now),
     )
+
+
+def _progress(tx: Tx, person: Person, now: datetime) -> dict[str, maintenance_store.Progress]:
+    recent = maintenance_store.recent(tx, person.teams, now - FAILURES_FOR)
+    return {order.id: maintenance_store.progress_of(order) for order in recent}
 
 
 def _left(tx: Tx, progress: dict[str, maintenance_store.Progress]) -> dict[str, list[str]]:
@@ -250,6 +253,11 @@ def _halts(tx: Tx, stopped: list[Rollout], shown: list[State]) -> dict[str, tupl
             schedule = schedule_store.get(tx, schedule_id) if schedule_id else None
             found[cause] = rollout, bool(schedule and order and work.is_replaced(tx, schedule, order))
     return found
+
+
+def _successors(tx: Tx, agents: Sequence[Agent], clusters: list[dict[str, Any]], now: datetime) -> set[str]:
+    unreported = {cluster["id"] for cluster in clusters if cluster["status"] == "unknown"}
+    return healthy_ids(tx, [agent for agent in agents if agent.cluster_pk in unreported], now)
 
 
 def healthy_ids(tx: Tx, agents: Sequence[Agent], now: datetime) -> set[str]:

@@ -1,6 +1,7 @@
 """The rows that the guest list and the overview read as the fleet grows."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 import pytest
@@ -86,6 +87,13 @@ def test_the_overview_has_the_guests_and_hosts_of_the_lists(database: Database, 
     assert shown.hosts
     assert shown.hosts == database.read_now(lambda tx: patch_status.assess(tx, shown.agents, (), (), now))
     assert shown.unpatched == database.read_now(lambda tx: left_alone.excluded(tx, [TEAM], now)) == {"guest-201"}
+
+
+def test_what_was_read_for_one_team_is_not_shown_to_another(database: Database, now: datetime) -> None:
+    people = (PERSON, replace(PERSON, roles={"other": "admin"}))
+    own, foreign = database.read_now(lambda tx: [overview.load(tx, one, Settings(), now) for one in people])
+    assert all((own.agents, own.guests, own.hosts, own.unpatched))
+    assert not any((foreign.agents, foreign.guests, foreign.hosts, foreign.unpatched))
 
 
 def read_overview(tx: Tx, now: datetime) -> None:
