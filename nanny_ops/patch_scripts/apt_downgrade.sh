@@ -159,7 +159,11 @@ fail_downgrade() {
     report_unfinished
     report_state false
     failed_packages "$work/install-errors"
-    echo "$self: the saved packages could not be installed$(describe_cause "$work/install-errors")." >&2
+    # No later step installs these again, since they look like packages that the administrator has removed.
+    lost=$(awk -F '\t' 'FILENAME == ARGV[1] { if ($3 == "") goes[$1] = 1; next } $3 == "" && !($1 in goes) { print $1 }
+    ' "$work/planned" "$work/changed" | join ' ')
+    [ -z "$lost" ] || lost=" dpkg has removed packages; restore them with 'apt-get install $lost'."
+    echo "$self: the saved packages could not be installed$(describe_cause "$work/install-errors").$lost" >&2
     changes <"$work/changed"
     exit "${stopped:-100}"
 }

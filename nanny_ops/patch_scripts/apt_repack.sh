@@ -5,7 +5,7 @@
 # setuid file that it replaces. tar and cp are named by their paths, since the shell of busybox prefers its own.
 #
 # Two further control files carry what a package cannot; "finish_repacked" reads them after its installation:
-#   nanny-deleted       configuration files that the administrator has deleted
+#   nanny-deleted       files that are packed empty, because the system does not have them
 #   nanny-capabilities  the output of getcap
 
 record_of() { # package: print the path of its files in dpkg's database, without their ending
@@ -57,6 +57,7 @@ read_control() { # package
 # Sort the paths into the lists "folders", "files" and "diverted", and print their KiB. Missing files, as by path-exclude,
 # are left out. So is an edited configuration file: dpkg would take its text for the package's, and the next update would
 # overwrite it. A deleted one is packed empty: otherwise dpkg would forget it, and the next update would bring it back.
+# A package that consists of missing documentation gets one such file too, since dpkg removes a package without own files.
 sort_paths() {
     cut -f 3 located >places
     with_paths places stat -c "%F$tab%s %d:%i$tab%n" >present 2>absent
@@ -75,12 +76,17 @@ sort_paths() {
             print $2 >"tree/DEBIAN/conffiles"
             if (!($3 in type)) print $2 >"tree/DEBIAN/nanny-deleted"
         }
+        !($3 in type) && $1 == "entry" && $2 ~ /\/usr\/share\/doc\// { document = $2 }
         !($3 in type) { next }
         type[$3] == "directory" { print "." $2 >"folders"; next }
+        { has_files = 1 }
         !counted[inode[$3]]++ { bytes += size[$3] } # the archive keeps hard links
         $2 == $3 { print $2 >"files"; next }
         { print $2 "\t" $3 >"diverted" }
-        END { printf "%d\n", bytes / 1024 }' conffiles sums present located
+        END {
+            if (!has_files && document != "") print document >"tree/DEBIAN/nanny-deleted"
+            printf "%d\n", bytes / 1024
+        }' conffiles sums present located
 }
 
 fill_tree() {

@@ -70,6 +70,31 @@ def test_files_that_path_exclude_has_dropped_are_skipped(guest: Root) -> None:
     assert not (guest.path / "usr/share/app/de/words").exists()
 
 
+def with_metapackage(version: str) -> list[Package]:
+    """Return two packages; the first has only documentation, like Debian's nginx-light."""
+    light = Package("a-light", version, {"/usr/share/doc/a-light/copyright": version})
+    return [light, app(version, "/usr/bin/app", "/usr/share/doc/app/copyright")]
+
+
+@pytest.mark.parametrize("how", ["excluded", "deleted"])
+def test_a_package_that_has_only_missing_documentation_stays_installed(guest: Root, how: str) -> None:
+    if how == "excluded":
+        guest.write("/etc/dpkg/dpkg.cfg.d/small", "path-exclude=/usr/share/doc/*\n")
+    install(guest, *with_metapackage("1"))
+    shell(guest, "rm -rf /usr/share/doc/*")
+    succeed(guest, back_to(update(guest, *with_metapackage("2"))))
+    assert shell(guest, "dpkg-query -W -f '${Version} ${Status}' a-light") == "1 install ok installed"
+    assert not (guest.path / "usr/share/doc/a-light/copyright").exists()
+
+
+def test_a_failed_downgrade_names_the_package_that_dpkg_has_removed(guest: Root) -> None:
+    install(guest, *with_metapackage("1"))
+    shell(guest, "sed -i /a-light/d /var/lib/dpkg/info/a-light.list")  # version 0.8.0 has saved it like this
+    saved = update(guest, *with_metapackage("2"))
+    assert guest.patch(back_to(saved))[0] == 100
+    assert "restore them with 'apt-get install a-light'" in guest.said
+
+
 @pytest.mark.parametrize("cache", ["on the root", "on another file system"])
 def test_setuid_owners_and_statoverrides_return(guest: Root, cache: str) -> None:
     paths = ("/usr/bin/setuid", "/usr/bin/overridden", "/var/lib/app/only-in-1")
