@@ -113,7 +113,7 @@ class HeldItems:
         if item is None or item.tone == "bad":
             return item
         if earlier := sorted(self.own[key] - told):
-            held = f"{join_names(earlier)}, since an earlier run"
+            held = f"{join_names(earlier)}, after another failure"
             note = "'nanny-ops hold list' shows the reason of each hold, and 'nanny-ops hold remove' ends a hold"
             return item.with_record(_record_of(item).only("action").adding(held=held, note=note))
         return None

@@ -57,7 +57,7 @@ def groups(targets: Iterable[tuple[ReportTarget, str]]) -> Iterator[ReportItem]:
         is_unusual = not patch_facts.ROUTINE.issuperset(kinds)
         found.setdefault((is_unusual, item.rebooted, pending, item.result, kinds), []).append(item)
     for (_, _, pending, _, _), group in sorted(found.items()):
-        record = in_brief(group).replacing(_headline(group)).adding(pending=pending.replace(" pending", "", 1))
+        record = in_brief(group).replacing(_headline(group)).adding(pending=pending)
         place = "" if group[1:] else place_of(group[0])
         yield ReportItem(name=names_of(group), place=place, tone="ok").with_record(record)
 

@@ -12,6 +12,7 @@ from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.report import as_text
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.schedules.site import DAY, HOUR
@@ -158,3 +159,13 @@ def test_the_guess_of_a_broken_guest_is_listed_and_kept_from_a_guest_that_was_ne
     assert list(broken.suspects()) == ["cart"]
     broken.order("shop2")
     assert (broken.pending(), broken.guests["shop2"].rollbacks) == ({"shop2": ["cart"]}, [])
+
+
+def test_the_report_says_that_a_patched_guest_has_updates_left(database: Database, now: datetime) -> None:
+    fleet = PackagedFleet(database, now, {"shop": ["app", "vim"], "wiki": ["app", "vim"]})
+    fleet.publish("app", breaks=["shop", "wiki"])
+    fleet.publish("vim")
+    fleet.schedule()
+    fleet.run(6 * HOUR)
+    assert fleet.pending()["wiki"] == ["app"]
+    assert "Pending:    updates that this run did not install" in as_text(fleet.last_report().summary, "")
