@@ -33,7 +33,7 @@ open_logs() (
         /\/fd:$/ { name = owner[part[split($0, part, "/") - 1]] }
         /^l.w/ && name != "" && name !~ /^((snap.)?docker|containerd|lxc|pve-container|nanny-)/ {
             is_output = / [12] -> /; sub(/^[^>]*> /, "")
-            if (!/^\// || /^\/(dev|proc)\/|\(deleted\)$|\.journal$|\/([0-9]+|tc|ddl_recovery)\.log$/) next
+            if (!/^\// || /^\/(dev|proc)\/|\/pve\/tasks\/|\(deleted\)$|\.journal$|\/([0-9]+|tc|ddl_recovery)\.log$/) next
             if (!is_output && !/[._]log$|\/logs?\//) next
             path = name ~ /^container:/ ? outside($0) : $0
             if (!seen[path]++ && ++n <= 200) print name, path

@@ -173,6 +173,14 @@ def test_a_recreated_container_is_judged_by_the_stored_counts(tmp_path: Path, pl
     }
 
 
+def test_the_output_of_a_running_task_of_proxmox_is_no_log(tmp_path: Path) -> None:
+    task = "/var/log/pve/tasks/0/UPID:pve3:000004C3:0005E254:6B3BF060:startall::root@pam:"
+    container(tmp_path, 7, "output", at(SINCE, request("/", 200)))
+    (tmp_path / "proc/7/fd/1").symlink_to(task)
+    write(tmp_path / f"proc/7/root{task}", "Starting CT 103\nTASK OK\n")
+    assert not [one for one in reading.read(look(tmp_path)).unread if "pve/tasks" in one]
+
+
 def test_the_stored_counts_of_a_removed_signal_still_load() -> None:
     stored = '[{"signal": "work", "owner": "a.service", "log": "", "subject": "stored", "counts": {"good": 9}}]'
     assert symptoms.symptoms(reading.Reading(time=1), msgspec.json.decode(stored, type=list[Events])) == []
