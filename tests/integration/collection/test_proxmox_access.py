@@ -271,6 +271,7 @@ def test_removing_the_last_token_removes_its_user_and_roles(cluster: Cluster) ->
     cluster.have(may=["updates"], token="pve2")
     one = cluster.have(state="absent")
     assert one["changes"] == ["remove the token own@pve!pve1"]
+    assert cluster.access.invalid_grants == []
     last = cluster.have(state="absent", token="pve2")
     assert last["changes"][1:] == [
         "remove the user own@pve with its grants",

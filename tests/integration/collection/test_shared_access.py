@@ -116,6 +116,14 @@ def test_ansible_after_a_join_changes_nothing_and_gives_another_node_the_same_ac
     assert site.module("jobs", "pve2", state="unmanaged", may=[])["changes"] == [f"remove the token {WORKER}!node-pve2"]
 
 
+def test_a_node_that_leaves_takes_the_grants_of_its_tokens_along(site: Site) -> None:
+    site.both()
+    site.both("pve2")
+    step.make(list(access.plan_removal(access.read_present(Pvesh()), "pve2")), "")
+    assert f"{WORKER}!node-pve2" not in site.lab.access.tokens
+    assert site.lab.access.invalid_grants == []
+
+
 @pytest.mark.parametrize("name", ["node-pve1", "node-pve1.example.com"])
 def test_a_join_after_ansible_changes_nothing(site: Site, name: str) -> None:
     site.both(token=name)

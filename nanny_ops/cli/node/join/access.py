@@ -281,17 +281,23 @@ def plan_retirement(present: Present, node: str, held: Mapping[str, str]) -> Ite
 
 def _removal(present: Present, token_ids: Collection[str], users: Collection[str], roles: Collection[str]) -> Removal:
     tokens, existing = {user: present.tokens(user) for user in users}, [role for role in roles if role in present.roles]
-    return removal_of(token_ids, tokens, existing, [(who, role) for _, who, role in present.grants])
+    return removal_of(token_ids, tokens, existing, present.grants)
 
 
 def _plan_deletions(removal: Removal) -> Iterator[Step]:
     # Deleting only the user would leave the secret of its token in priv/token.cfg.
-    for token_id in removal.tokens:
-        yield _pveum(f"Delete the API token {token_id}", "user", "token", "delete", *token_id.split("!"))
+    for token_id, grants in removal.tokens.items():
+        yield Step(f"Delete the API token {token_id}", partial(_delete_token, token_id, grants))
     for user in removal.users:
         yield _pveum(f"Delete the user {user}", "user", "delete", user)
     for role in removal.roles:
         yield _pveum(f"Delete the role {role}", "role", "delete", role)
+
+
+def _delete_token(token_id: str, grants: Collection[tuple[str, str]]) -> None:
+    for path, role in grants:
+        must("pveum", "acl", "delete", *_grant(path, token_id, role))
+    must("pveum", "user", "token", "delete", *token_id.split("!"))
 
 
 def _plan_role_removal(present: Present, role: str) -> Iterator[Step]:

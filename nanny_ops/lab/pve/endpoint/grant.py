@@ -1,4 +1,4 @@
-"""Endpoints that change users and permissions. The only recorded behaviour is that all fail without quorum."""
+"""Endpoints that change users and permissions. All fail without quorum."""
 
 import uuid
 from typing import Any
@@ -12,14 +12,15 @@ from nanny_ops.lab.pve.state.access import Grant, Token, User
 WAITING = 9.0
 
 
-def _need_quorum(api: Api, failed: str = "") -> None:
+def _begin_change(api: Api, failed: str = "") -> None:
     if not api.cluster.quorate:
         raise Refusal(500, f"{failed}cfs-lock 'file-user_cfg' error: no quorum!", delay=WAITING)
+    api.access.invalid_grants.clear()
 
 
 def add_user(api: Api, call: Call) -> None:
     """Add a user. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     userid = call.text("userid")
     if userid in api.access.users:
         raise Refusal(500, f"create user failed: user '{userid}' already exists")
@@ -31,7 +32,7 @@ def add_user(api: Api, call: Call) -> None:
 
 def change_user(api: Api, call: Call) -> None:
     """Change a user's details, and whether and how long it may log in. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     user = api.access.users.get(call.text("userid"))
     if user is None:
         raise Refusal(500, f"update user failed: no such user ('{call.text('userid')}')")
@@ -45,7 +46,7 @@ def change_user(api: Api, call: Call) -> None:
 
 def remove_user(api: Api, call: Call) -> None:
     """Remove a user with its tokens and grants. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     userid, access = call.text("userid"), api.access
     if access.users.pop(userid, None) is None:
         raise Refusal(500, f"delete user failed: no such user ('{userid}')")
@@ -56,7 +57,7 @@ def remove_user(api: Api, call: Call) -> None:
 
 def add_token(api: Api, call: Call) -> Any:
     """Add a token and return its secret, which is returned only once. Raises Refusal."""
-    _need_quorum(api, "generating token failed: ")
+    _begin_change(api, "generating token failed: ")
     userid, name = call.text("userid"), call.text("tokenid")
     if userid not in api.access.users:
         raise Refusal(500, f"no such user ('{userid}')")
@@ -90,7 +91,7 @@ def _apply_token_policy(api: Api, token: Token) -> None:
 
 def change_token(api: Api, call: Call) -> Any:
     """Change a token; since 9 it may get another secret, which is returned only once. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     userid, name = call.text("userid"), call.text("tokenid")
     token = api.access.tokens.get(f"{userid}!{name}")
     if token is None:
@@ -106,18 +107,19 @@ def change_token(api: Api, call: Call) -> Any:
 
 
 def remove_token(api: Api, call: Call) -> None:
-    """Remove a token with its grants. Raises Refusal."""
-    _need_quorum(api)
+    """Remove a token; its grants become invalid. Raises Refusal."""
+    _begin_change(api)
     userid, name = call.text("userid"), call.text("tokenid")
     whole = f"{userid}!{name}"
     if api.access.tokens.pop(whole, None) is None:
         raise Refusal(500, f"no such token '{name}' for user '{userid}'")
+    api.access.invalid_grants += [grant for grant in api.access.grants if grant.who == whole]
     api.access.grants[:] = [grant for grant in api.access.grants if grant.who != whole]
 
 
 def add_role(api: Api, call: Call) -> None:
     """Add a role. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     name = call.text("roleid")
     if name in api.access.roles:
         raise Refusal(500, f"role '{name}' already exists")
@@ -126,7 +128,7 @@ def add_role(api: Api, call: Call) -> None:
 
 def change_role(api: Api, call: Call) -> None:
     """Replace or extend the privileges of a custom role. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     name = call.text("roleid")
     if name in api.access.special:
         raise Refusal(500, f"update role failed: auto-generated role '{name}' cannot be modified")
@@ -138,19 +140,19 @@ def change_role(api: Api, call: Call) -> None:
 
 def remove_role(api: Api, call: Call) -> None:
     """Remove a role that is not built in. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     name = call.text("roleid")
     if name in api.access.special:
         raise Refusal(500, f"auto-generated role '{name}' cannot be deleted")
     if api.access.custom.pop(name, None) is None:
         raise Refusal(500, f"delete role failed: role '{name}' does not exist")
-    # Proxmox VE leaves them in user.cfg, but drops them when it reads the file.
+    api.access.invalid_grants += [grant for grant in api.access.grants if grant.role == name]
     api.access.grants[:] = [grant for grant in api.access.grants if grant.role != name]
 
 
 def change_acl(api: Api, call: Call) -> None:
     """Grant roles on a path to users, groups and tokens, or take them away. Raises Refusal."""
-    _need_quorum(api)
+    _begin_change(api)
     access, path = api.access, call.text("path")
     whom = [("user", "users"), ("group", "groups"), ("token", "tokens")]
     names = [(kind, principal) for kind, key in whom for principal in call.text(key).replace(",", " ").split()]

@@ -69,6 +69,9 @@ class Access:
     users: dict[str, User] = field(default_factory=lambda: {ROOT: User(ROOT)})
     tokens: dict[str, Token] = field(default_factory=dict)
     grants: list[Grant] = field(default_factory=list)
+    #: The grants of a deleted token or role. They stay in user.cfg until its next change, and have no effect, but each
+    #: real command that reads the file prints a warning for them.
+    invalid_grants: list[Grant] = field(default_factory=list)
     groups: dict[str, str] = field(default_factory=dict)
     custom: Roles = field(default_factory=dict)
     #: Realm -> what it is; both always exist.

@@ -94,3 +94,12 @@ def test_non_propagating_acl_is_listed_only_on_its_own_path() -> None:
     told = asked.get("/access/permissions", AUDITOR)
     assert set(told) == {"/"}
     assert set(told["/"].values()) == {0}
+
+
+def test_the_grants_of_a_deleted_token_stay_invalid_until_the_next_change() -> None:
+    asked = asking()
+    assert change(asked, "PUT", "/access/acl", path="/", tokens="agent@pve!mon", roles="PVEAuditor")[0] == 200
+    assert change(asked, "DELETE", "/access/users/agent@pve/token/mon") == (200, "OK")
+    assert {grant.who for grant in asked.api.access.invalid_grants} == {"agent@pve!mon"}
+    assert change(asked, "POST", "/access/users", userid="fresh@pve") == (200, "OK")
+    assert asked.api.access.invalid_grants == []

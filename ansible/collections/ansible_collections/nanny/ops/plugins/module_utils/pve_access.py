@@ -172,7 +172,9 @@ def plan_present(want, current, lifetime, now):
 def plan_removal(removal):
     """Return the steps that delete the tokens, users and roles of a ``Removal``."""
     steps = []
-    for token_id in removal.tokens:
+    for token_id, grants in removal.tokens.items():
+        for path, role in grants:
+            steps.append(Step([], "put", "access/acl", {"delete": 1, **_row(path, role, token_id, token_id)}))
         path = "access/users/%s/token/%s" % tuple(token_id.split("!"))
         steps.append(Step(["remove the token %s" % token_id], "delete", path, {}))
     return steps + [_drop_user(user) for user in removal.users] + [_drop_role(name) for name in removal.roles]

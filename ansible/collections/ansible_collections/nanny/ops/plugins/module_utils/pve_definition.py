@@ -59,7 +59,9 @@ OWN_ROLES = {
 class Removal(NamedTuple):
     """The token IDs, users and roles to delete, in that order."""
 
-    tokens: list[str]
+    #: Each token with the path and role of its grants, which must be revoked first. Proxmox VE keeps the grants of a
+    #: deleted token in user.cfg, and every pct and qm command warns about them until that file is written again.
+    tokens: dict[str, list[tuple[str, str]]]
     users: list[str]
     roles: list[str]
 
@@ -83,19 +85,20 @@ def removal_of(
     token_ids: Collection[str],
     tokens: Mapping[str, Collection[str]],
     roles: Iterable[str],
-    grants: Iterable[tuple[str, str]],
+    grants: Collection[tuple[str, str, str]],
 ) -> Removal:
     """Return what goes with some tokens: the users that have no other token, and the roles that nobody else holds.
 
     ``tokens`` has the token names of each user that may be deleted, ``roles`` the roles that may be deleted, and
-    ``grants`` the holder and role of every grant in the cluster.
+    ``grants`` the path, holder and role of every grant in the cluster.
     """
     ids = {user: [f"{user}!{name}" for name in sorted(names)] for user, names in tokens.items()}
     users = [user for user in ids if all(one in token_ids for one in ids[user])]
-    in_use = {role for holder, role in grants if holder.partition("!")[0] not in users}
+    in_use = {role for _, holder, role in grants if holder.partition("!")[0] not in users}
     in_use |= {role for role, user in OWN_ROLES.items() if user in ids and user not in users}
     leaving = [one for user in ids for one in ids[user] if one in token_ids]
-    return Removal(leaving, users, [role for role in roles if role not in in_use])
+    revoked = {one: sorted((path, role) for path, holder, role in grants if holder == one) for one in leaving}
+    return Removal(revoked, users, [role for role in roles if role not in in_use])
 
 
 def privilege_names(release: str, privileges: tuple[str, ...]) -> tuple[str, ...]:

@@ -55,7 +55,8 @@ class NodeTokens:
         return steps
 
     def _removal(self, tokens, roles):
-        return definition.removal_of(self._ids, tokens, roles, [(row["ugid"], row["roleid"]) for row in self._acl])
+        grants = [(row["path"], row["ugid"], row["roleid"]) for row in self._acl]
+        return definition.removal_of(self._ids, tokens, roles, grants)
 
     def _is_made_by_role(self, user):
         """Tell the role's user from the user of the same name in the manual, whose grant on / propagates."""
