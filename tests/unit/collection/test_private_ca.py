@@ -35,3 +35,30 @@ def test_a_private_ca_may_lack_key_usage(
     context = make() if make else source.make_context(None)  # type: ignore[attr-defined]
     assert not context.verify_flags & ssl.VERIFY_X509_STRICT
     assert (context.verify_mode, context.check_hostname) == (ssl.CERT_REQUIRED, True)
+
+
+@pytest.mark.parametrize(
+    "save",
+    [ssl.PEM_cert_to_DER_cert, SAVES["old mac"], lambda text: SAVES["utf-16"](f"subject=CN=Example\n{text}")],
+    ids=["der", "old mac", "utf-16 with a heading"],
+)
+def test_an_exported_ca_file_is_read(source: object, tmp_path: Path, save: Callable[[str], bytes]) -> None:
+    text = trustme.CA(key_type=trustme.KeyType.RSA).cert_pem.bytes().decode()
+    file = tmp_path / "ca.cer"
+    file.write_bytes(save(text))
+    with readable(str(file)) as path:
+        found = [control_plane.make_context(cafile=path), source.make_context(str(file))]  # type: ignore[attr-defined]
+    for context in found:
+        assert context.get_ca_certs(binary_form=True) == [ssl.PEM_cert_to_DER_cert(text)]
+
+
+@pytest.mark.parametrize("content", [b"", "no certificate".encode("utf-16"), None])
+def test_an_unusable_ca_file_is_named(source: object, tmp_path: Path, content: bytes | None) -> None:
+    file = tmp_path / "ca.pem"
+    if content is not None:
+        file.write_bytes(content)
+    said = r"The CA file .*ca\.pem cannot be used: .*Set 'ca_file' to"
+    with pytest.raises(ValueError, match=said):
+        source.make_context(str(file))  # type: ignore[attr-defined]
+    with pytest.raises(control_plane.ControlPlaneError, match=said):
+        control_plane.ControlPlane("https://127.0.0.1:1", "token", ca_file=str(file), tries=1).raw("GET", "/health")

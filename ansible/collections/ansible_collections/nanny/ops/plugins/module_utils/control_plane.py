@@ -94,8 +94,15 @@ class Opener:
 
     def _make_context(self, is_encrypted):
         if is_encrypted:
-            with text.readable(self._ca_file) as ca_file:
-                return make_context(cafile=ca_file, validate_certs=self._validate_certs)
+            try:
+                with text.readable(self._ca_file) as ca_file:
+                    return make_context(cafile=ca_file, validate_certs=self._validate_certs)
+            except OSError as error:  # includes SSLError
+                if not self._ca_file:
+                    raise
+                problem = "The CA file %s cannot be used: %s." % (self._ca_file, error.strerror or error)
+                advice = "Set 'ca_file' to a copy of the control plane's /etc/nanny-ops/tls/ca.pem."
+                raise ControlPlaneError("%s %s" % (problem, advice), code="unreachable") from None
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # trusts nobody: redirects are not followed
 
 

@@ -97,6 +97,8 @@ ACCEPT_TIMEOUT = 3600
 FLUSH_DELAY = 1.0
 #: Maximum size of an event in bytes.
 CAP = 4 * 1024 * 1024
+#: The start of a certificate in DER, as Windows exports it.
+DER = re.compile(rb"\x30\x82..\x30[\x81\x82]", re.DOTALL)
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
 #: The start of a template, or of a header that sets other delimiters.
 TEMPLATE = re.compile(r"\{(?=[{%#])|\A#(?=jinja2:)")
@@ -235,15 +237,27 @@ def retry_after(headers: Mapping[str, str]) -> float:
         return 0.0
 
 
-def make_context(ca_file: str | None) -> ssl.SSLContext:
-    """Return a TLS context; by default Python 3.13 refuses private CAs without keyUsage."""
-    content = Path(ca_file).read_bytes() if ca_file else b""
+def read_authorities(ca_file: str) -> ssl.SSLContext:
+    """Return a TLS context that trusts a file in PEM or DER. OpenSSL itself opens neither DER nor UTF-16."""
+    content = Path(ca_file).read_bytes()
+    if DER.match(content):
+        return ssl.create_default_context(cadata=content)
     marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = content.decode("utf-16" if marked else "utf-8-sig", "ignore")
-    if text.startswith("-----BEGIN "):  # OpenSSL itself reads no file in UTF-16
-        context = ssl.create_default_context(cadata=text.encode("ascii", "ignore").decode())
-    else:
-        context = ssl.create_default_context(cafile=ca_file)
+    text = "\n".join(content.decode("utf-16" if marked else "utf-8-sig", "ignore").splitlines())
+    if "-----BEGIN CERTIFICATE-----" in text:
+        return ssl.create_default_context(cadata=text.encode("ascii", "ignore").decode())
+    return ssl.create_default_context(cafile=ca_file)
+
+
+def make_context(ca_file: str | None) -> ssl.SSLContext:
+    """Return a TLS context; by default Python 3.13 refuses private CAs without keyUsage. Raises ValueError."""
+    try:
+        context = read_authorities(ca_file) if ca_file else ssl.create_default_context()
+    except OSError as error:  # includes SSLError
+        raise ValueError(
+            f"The CA file {ca_file} cannot be used: {error.strerror or error}. "
+            "Set 'ca_file' to a copy of the control plane's /etc/nanny-ops/tls/ca.pem."
+        ) from None
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
