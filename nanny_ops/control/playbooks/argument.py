@@ -74,7 +74,7 @@ def _option(name: str, body: Any) -> PlaybookOption:
     for word in (kind, elements or "raw"):
         if word not in TYPES:
             raise ValidationFailed(f"argument_specs: '{name}' has the unknown type '{word}'.")
-    described = body.get("description", "")
+    described = body.get("description") or ""
     return PlaybookOption(
         name=name,
         type=kind,

@@ -94,3 +94,8 @@ def test_one_of_several_may_be_required() -> None:
     for given in ({"note": "x"}, {"note": "x", "names": []}):
         with pytest.raises(ValidationFailed, match="one of these is required: names, more"):
             argument.check(known, given, either)
+
+
+def test_a_description_without_a_value_is_empty() -> None:
+    (option,) = argument.options({"main": {"options": {"note": {"description": None}}}})
+    assert option.description == ""
