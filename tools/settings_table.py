@@ -21,6 +21,7 @@ Written by `./run docs` from the tables in the code; `./run lint` fails when it 
 Each process reads a flag first, then the environment, then its TOML file. A secret may instead be named by a file:
 `NANNY_X_FILE` holds the path of a file with the value of `NANNY_X`. An unknown name is an
 error (exit code 2) that suggests the nearest one.
+An empty path means the current directory; omit the setting to get its default.
 
 Any editor will do, also on Windows: files may have a byte-order mark, UTF-8 or marked UTF-16, LF or CRLF, and TOML keys
 in any case. Another encoding is refused with the line. Quotes around a secret are removed, except in

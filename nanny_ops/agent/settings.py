@@ -291,10 +291,6 @@ def _text(row: Setting, value: Any) -> str:
     return value.strip()
 
 
-def _path(row: Setting, value: Any) -> str:
-    return _text(row, value) or str(row.default)  # an empty path would be the current directory
-
-
 def _number(row: Setting, value: Any) -> int:
     low, high = row.bounds
     written = value if isinstance(value, str) else str(value)
@@ -339,7 +335,7 @@ def _url(row: Setting, value: Any) -> str:
 
 _CHECKS: dict[Kind, Callable[[Setting, Any], Any]] = {
     "url": _url,
-    "path": _path,
+    "path": _text,
     "text": _text,
     "secret": _text,
     "seconds": _number,

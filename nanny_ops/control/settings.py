@@ -15,7 +15,6 @@ from pydantic import (
     Field,
     JsonValue,
     SecretStr,
-    ValidationInfo,
     field_validator,
 )
 
@@ -375,17 +374,6 @@ class Settings(BaseModel):
     llm_redact: str = Field(
         "", description="Further names that a model must not see, separated by commas; off hides only secrets."
     )
-
-    @field_validator("*", mode="before")
-    @classmethod
-    def _default_path(cls, given: Any, info: ValidationInfo) -> Any:
-        """Replace an empty path, which would be the current directory, with the default."""
-        field = cls.model_fields[str(info.field_name)]
-        if field.annotation not in (Path, Path | None) or not isinstance(given, str) or given.strip():
-            return given
-        if info.field_name == "data_dir":  # the default could select another database
-            raise ValueError("it is empty; name a directory, or remove the setting")
-        return field.default
 
     @field_validator("llm_fallbacks", mode="before")
     @classmethod

@@ -251,10 +251,3 @@ def test_a_file_with_two_tokens_is_refused(tmp_path: Path) -> None:
     (tmp_path / "token").write_text("nsk_1\nnsk_2\n")
     with pytest.raises(SettingsError, match="keep only the one"):
         static_token(load({"token_file": str(tmp_path / "token")}, URL, NOWHERE))
-
-
-def test_an_empty_path_means_the_default_and_not_the_current_directory(tmp_path: Path) -> None:
-    file = tmp_path / "agent.toml"
-    file.write_text('state_dir = ""\npmxcfs_root = " "\nca_file = ""\n')
-    found = load({}, URL, file)
-    assert (found.state_dir, found.pmxcfs_root, found.ca_file) == (Path("/var/lib/nannyagent"), Path("/etc/pve"), "")

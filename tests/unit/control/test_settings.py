@@ -116,17 +116,3 @@ def test_a_file_in_another_encoding_is_refused(tmp_path: Path) -> None:
         load({}, {}, file)
     with pytest.raises(SettingsError, match=r"NANNY_DATABASE_URL_FILE: cannot read .*line 2 is not UTF-8"):
         load({"NANNY_DATABASE_URL_FILE": str(file)}, {})
-
-
-def test_an_empty_path_means_the_default_and_not_the_current_directory(tmp_path: Path) -> None:
-    file = tmp_path / "control.toml"
-    file.write_text('backup_dir = ""\nplaybook_dir = ""\n')
-    found = load({"NANNY_RULE_DIR": " "}, {}, file)
-    assert (found.backup_dir, found.playbook_dir, found.rule_dir) == (Path("/var/backups/nanny-ops"), None, None)
-
-
-def test_an_empty_data_directory_setting_is_refused(tmp_path: Path) -> None:
-    file = tmp_path / "control.toml"
-    file.write_text('data_dir = "/srv/nanny"\n')
-    with pytest.raises(SettingsError, match=r"Setting 'data_dir': .*it is empty; name a directory"):
-        load({"NANNY_DATA_DIR": ""}, {}, file)
