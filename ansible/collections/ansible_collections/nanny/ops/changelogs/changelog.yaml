@@ -300,5 +300,98 @@ releases:
     release_date: '2027-01-03'
   0.9.0:
     changes:
+      bugfixes:
+      - A missing or empty CA file is named in the error, which used to say that the
+        control plane did not answer.
+      - The playbook ``site`` no longer warns that a template for task arguments is
+        unsafe.
+      - agent role - ``agent_state=purged`` revokes the agent first, so a failed run
+        can be repeated.
+      - agent role - a removal that was interrupted in dpkg or in the installer is
+        completed by the next run.
+      - events - read a CA file in DER, or in UTF-16 with text before the certificate,
+        as the modules do.
+      - patch playbook - with ``careful=true``, it now patches the guests of any inventory,
+        such as that of ``community.proxmox``. It used to skip them and succeed. It
+        fails if no host is a guest, or if a guest cannot be identified.
+      - patch role - a failed read of the apt pin file or of the installed packages
+        no longer removes the pins.
+      - playbooks and roles - tasks on the controller no longer inherit ``ansible_become``,
+        or the connection, interpreter, shell and temporary directory that an inventory
+        sets for all hosts or for ``localhost``.
+      - proxmox_access - ``state=absent`` no longer removes a role that another user
+        holds.
+      - proxmox_access - revoke the grants of a token before deleting the token, because
+        Proxmox VE otherwise warns about them in each command.
+      - proxmox_access role - agents were reported to lack access to Proxmox VE after
+        the documented setup.
+      - proxmox_access role - without ``proxmox_access_jobs``, the role no longer
+        deletes the secret of a token for jobs that ``nanny-agent join`` has created.
+      - site playbook - the agents are revoked and removed before the control plane
+        is.
+      minor_changes:
+      - All modules with ``probes`` accept the kind ``check``, which runs a script
+        in the target's ``checks.d``.
+      - The documentation, task names and messages use standard terms. Each module
+        that patches states which safeguards it applies by default.
+      - The playbook ``site`` writes ``nanny-ops-token.json`` beside the inventory,
+        and prints the console's address and the next command. The other playbooks
+        and the inventory ``fleet`` read that file unless a token is set. Modules
+        have the option ``token_file``, and the lookup ``token_file`` finds the file.
+      - The role ``control_plane`` signs root's command line in. On a new control
+        plane it enables ``advisory_feeds``, ``image_checks`` and ``application_checks``,
+        as ``./run install`` does; an existing one keeps its settings.
+      - agent role - a removal waits for running jobs (``agent_job_seconds``), and
+        lists more of what remains.
+      - downgrade - ``search`` is a bisection, and can be combined with ``allow_vendor``.
+      - downgrade - for a node, the name ``kernel`` pins the previous kernel.
+      - downgrade, order, release_upgrade - new return value ``record`` with the result
+        as labelled fields, such as Status, Failure and Data loss. ``msg`` shows the
+        same fields in the same order as e-mails, the command line and the console.
+        With a control plane before 0.9.0, ``record`` is null and ``msg`` gives the
+        reason as before.
+      - guest lookup - new; it finds the guest that a host of any inventory is, by
+        VMID or name.
+      - guest_info, order_info, rollout, rollout_info - failure details, patches,
+        report items and rollout targets contain a ``record``.
+      - night playbook - ``night_guests`` also takes VMIDs, and the inventory of ``nanny.ops.site``
+        needs no selection.
+      - night playbook, patch playbook, rollout - show the summary of the report,
+        with the labelled fields of each guest.
+      - proxmox_access - add the options ``purpose`` and ``held``, and the states
+        ``retired`` and ``unmanaged``.
+      - proxmox_access - the texts in ``changes`` use the verbs create, add, remove
+        and revoke.
+      - proxmox_access role - ``proxmox_access_state=absent`` also removes the tokens
+        of a join, and with the last token the empty pool ``nanny-rehearsal``.
+      - proxmox_access role - creates the users and roles of ``nanny-agent join``,
+        ``nanny-ops-read@pve`` and ``nanny-ops-job@pve``, and keeps the tokens of
+        a join. Both users have ``PVEAuditor`` on ``/``. The tokens of ``nanny-look@pve``
+        and ``nanny-job@pve`` are removed after the agent has been restarted with
+        the new tokens. Users that the inventory names, and permissions that differ
+        from those of a join, stay as they are.
+      - schedule - new option ``maintenance.kernel_trial``.
+      - uninstall playbook - new. It revokes the agents, removes them with their Proxmox
+        VE tokens, users and roles, and lists what remains.
       release_summary: The collection of nanny-ops 0.9.0.
+    fragments:
+    - ca-file.yml
+    - downgrade-kernel.yml
+    - downgrade-search-tests.yml
+    - failed-reads.yml
+    - kernel-trial.yml
+    - other-inventories.yml
+    - record.yml
+    - shared-access.yml
+    - token-file.yml
+    - token-grants.yml
+    - uninstall.yml
+    plugins:
+      lookup:
+      - description: The guests that hosts of any inventory are
+        name: guest
+        namespace: null
+      - description: The path of the token file that nanny.ops.site has written
+        name: token_file
+        namespace: null
     release_date: '2027-01-04'
