@@ -26,8 +26,8 @@ STATES: tuple[CveState, ...] = get_args(CveState)
 WITHOUT_DATA = frozenset({"unknown", "not_covered"})
 NO_AGENT = "No agent runs there."
 NO_ADVISORIES = (
-    "There are no advisories, so nothing is known. An admin switches them on with 'nanny-ops cve enable', or "
-    "imports a bundle with 'nanny-ops cve import'."
+    "There are no advisories, so nothing is known. 'nanny-ops cve feeds' shows whether the downloads are off or have "
+    "failed. An admin enables them with 'nanny-ops cve enable', or imports a bundle with 'nanny-ops cve import'."
 )
 
 

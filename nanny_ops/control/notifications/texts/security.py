@@ -79,5 +79,5 @@ def _next_run(run: next_run.PlannedRun | None, names: str, zone: tzinfo | None) 
     """Return the line on the next run of some targets; without names it is about all."""
     where = f" on {names}" if names else ""
     if run is None:
-        return f"No run is scheduled{where}."
+        return f"No schedule installs these updates{where}."
     return f"Next run{where}: {local_times.local(run.at, zone)} ({run.name})"

@@ -40,7 +40,7 @@ def test_a_round_of_checks_makes_one_message_and_later_rounds_none(site: Site, n
     assert told(site, night, 40) == []
     assert told(site, night, 60) == ["Security updates are pending on 2 guests"]
     lines = site.queued()[0]["body"].splitlines()
-    assert lines == ["1 security update: openssl 3.0.2", "On web1 (1), web2 (1)", "No run is scheduled."]
+    assert lines == ["1 security update: openssl 3.0.2", "On web1 (1), web2 (1)", "No schedule installs these updates."]
     check(night, openssl="3.0.2")
     assert len(told(site, night, 2 * DAY)) == 1
 
@@ -56,9 +56,12 @@ def test_a_new_fix_is_announced_but_not_more_than_twice_a_day(site: Site, night:
     ("fields", "wanted"),
     [
         ({}, ["Next run: TIME (web)"]),
-        ({"exclude": {"names": ["web2"]}}, ["Next run on web1: TIME (web)", "No run is scheduled on web2."]),
-        ({"select": {"names": ["db1"]}}, ["No run is scheduled."]),
-        ({"policy": {"mode": "dry-run"}}, ["No run is scheduled."]),
+        (
+            {"exclude": {"names": ["web2"]}},
+            ["Next run on web1: TIME (web)", "No schedule installs these updates on web2."],
+        ),
+        ({"select": {"names": ["db1"]}}, ["No schedule installs these updates."]),
+        ({"policy": {"mode": "dry-run"}}, ["No schedule installs these updates."]),
         ({"policy": {"mode": "apply", "only": ["bash"]}}, ["Next run: TIME (web, which skips some packages)"]),
     ],
 )
