@@ -1,9 +1,6 @@
 """Bodies: read within a limit, and validated against a wire record so that no field is dropped."""
 
 import asyncio
-from collections import UserDict
-from collections.abc import Callable
-from functools import cached_property
 from typing import Any, Generic, TypeVar, cast
 
 from fastapi import Request
@@ -18,17 +15,6 @@ from nanny_ops.errors import BadRequest, BodyLate, TooLarge, UnknownAction, Vali
 
 T = TypeVar("T")
 URL_ENCODED = "application/x-www-form-urlencoded"
-
-
-class _MadeOnUse(UserDict[str, Any]):
-    """A part of the OpenAPI document that is made when that is requested, since its schema would delay each start."""
-
-    def __init__(self, make: Callable[[], dict[str, Any]]) -> None:
-        self._make = make
-
-    @cached_property
-    def data(self) -> dict[str, Any]:  # type: ignore[override]  # the base class has a plain attribute
-        return self._make()
 
 
 class Record(Generic[T]):
@@ -69,10 +55,7 @@ class Record(Generic[T]):
         return known, decoded
 
     def documented(self) -> dict[str, Any]:
-        """Return the OpenAPI description of the body, for ``openapi_extra``."""
-        return cast("dict[str, Any]", _MadeOnUse(self._description))
-
-    def _description(self) -> dict[str, Any]:
+        """Return the OpenAPI description of the body."""
         schema = self._adapter.json_schema()
         plain = _inlined({key: value for key, value in schema.items() if key != "$defs"}, schema.get("$defs", {}))
         content = {"application/json": {"schema": plain, "example": self._example}}
