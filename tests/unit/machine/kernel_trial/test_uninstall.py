@@ -198,7 +198,7 @@ def test_a_unit_that_changes_the_pin_is_not_stopped(disk: BootDisk) -> None:
 def test_leave_disarms_and_names_our_pin(disk: BootDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(leave, "NODE", node_of(disk))
     monkeypatch.setattr(leave.remains, "describe", lambda *_: "")
-    removal = leave.Removal(SimpleNamespace(url="", state_dir=disk.folder), None, None)
+    removal = leave.Removal(SimpleNamespace(url="", state_dir=disk.folder, pmxcfs_root=disk.folder), None, None)
     set_pin(disk)
     before = files(disk)
     assert not [step for step in removal.plan() if "trial" in step.text]
