@@ -112,7 +112,7 @@ def test_guests_are_grouped_and_orders_exported(plane: Server, open_console: Ope
         page.get_by_role("link", name="Download CSV").click()
     assert ",Dry run,lxc:1009,app-1009,pve1," in download.value.path().read_text()
     page.get_by_role("link", name="Manual").click()
-    expect(page.locator("h2#words")).to_be_in_viewport()
+    expect(page.locator("h2#glossary")).to_be_in_viewport()
     page.goto("/console/manual/patching")
     check_page(page, "manual")
 
