@@ -39,7 +39,8 @@ assigned_names() {
 network_facts() { # file of the next boot
     { ip -o -d link show || echo failed; } 2>/dev/null | sed 's/^/link /'
     { ip -o address show scope global || echo failed; } 2>/dev/null | sed 's/^/address /'
-    { ip -4 route show default; ip -6 route show default; } 2>/dev/null | sed 's/^/route /'
+    # A kernel may lack IPv6, so only the IPv4 routes must be readable.
+    { ip -4 route show default || echo failed; ip -6 route show default; } 2>/dev/null | sed 's/^/route /'
     assigned_names
     sourced=''
     [ ! -e "$root$1" ] || (interface_lines next "$root$1")
@@ -48,7 +49,7 @@ network_facts() { # file of the next boot
 
 # awk: the interfaces as they are now. "main" has the default route, and "cards" has the names of the next boot.
 # shellcheck disable=SC2016
-awk_links='$2 == "failed" && ($1 == "link" || $1 == "address") { is_unlisted = 1; next }
+awk_links='$2 == "failed" && $1 ~ /^(link|address|route)$/ { is_unlisted = 1; next }
 $1 == "link" {
     count = split($0, part, /\\/); split($3, word, /[@:]/); name = word[1]; kind[name] = ""
     if (word[2] != "") parent[name] = word[2]
@@ -182,7 +183,7 @@ function check_used(name) {
     else if ((name in has_guests) && (name in was_defined)) report(name, "Guests use the bridge " name ", which " file " no longer has. " remedy(file))
 }
 END {
-    if (is_unlisted) { report("network", "The network interfaces cannot be listed, so their configuration was not checked. See why \047ip address\047 fails."); exit }
+    if (is_unlisted) { report("network", "The network interfaces or routes cannot be listed, so their configuration was not checked. See why \047ip address\047 or \047ip route\047 fails."); exit }
     if (unreadable != "") { report("network", unreadable " cannot be read, so the network of the next boot is unknown. Repair that file."); exit }
     if (is_template) exit
     for (name in is_auto) start(name)

@@ -177,7 +177,7 @@ release_package() {
     case $(release VERSION_ID):$(release REDHAT_BUGZILLA_PRODUCT_VERSION) in
         [0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]* | *:rawhide) return ;;
     esac
-    rpm -q --file --qf '%{NAME}\t%{VERSION}\n' /usr/lib/os-release /etc/os-release 2>/dev/null |
+    rpm -q --file --qf '%{NAME}\t%{VERSION}\n' /usr/lib/os-release /etc/os-release 2>"$work/owner-errors" |
         awk -F '\t' -v manager="$manager" -v own="$(release VERSION_ID)" "$awk_releases"'
             NF == 2 && release_of($2) == release_of(own) { print $1; exit }'
 }
@@ -210,8 +210,13 @@ find_other_releases() { # release package
 # list_release_offers (writes version and repository of each offer of a package to $work/release-offers).
 keep_release() { # folder of the repository files, then the files that can override $releasever
     : >"$work/other-release"
+    : >"$work/owner-errors"
     package=$(release_package)
-    [ -n "$package" ] || return 0
+    if [ -z "$package" ]; then
+        # The exit code is the same for a file that is missing or has no owner, and for a database that cannot be read.
+        grep '^error: ' "$work/owner-errors" | grep -v '^error: file ' >&2 || return 0
+        fail 100 "rpm cannot read its database."
+    fi
     rpm -qa --qf '%{NAME}\t%{VERSION}-%{RELEASE}\t%{VENDOR}\n' >"$work/vendors" || fail 100 "rpm cannot list the installed packages."
     list_release_offers "$package"
     # Only the newest update of a package is listed, so one repository can hide another.

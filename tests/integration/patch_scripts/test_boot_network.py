@@ -222,6 +222,13 @@ def test_what_cannot_be_read_is_a_problem(tmp_path: Path) -> None:
     assert "cannot be listed" in disk.problems()["network"]
 
 
+@pytest.mark.parametrize(("family", "expected"), [("-4", ["network"]), ("-6", [])])
+def test_unreadable_routes_are_a_problem_only_for_ipv4(tmp_path: Path, family: str, expected: list[str]) -> None:
+    disk = node(tmp_path, PLAIN, SOUND)
+    (tmp_path / f"{family} route show default").unlink()
+    assert list(disk.problems()) == expected
+
+
 @pytest.mark.parametrize(("accepted", "left"), [("vmbr1", ["vmbr0"]), ("network", [])])
 def test_a_problem_can_be_accepted(tmp_path: Path, accepted: str, left: list[str]) -> None:
     disk = node(tmp_path, GUESTS, MAIN + "eno8; " + SECOND + "eno9")

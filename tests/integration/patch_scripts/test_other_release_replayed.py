@@ -139,6 +139,18 @@ def test_yum_fails_if_the_remaining_repositories_cannot_be_listed(tmp_path: Path
     assert b"yum cannot list its repositories" in done.stderr
 
 
+@pytest.mark.parametrize(
+    ("error", "exit_code"),
+    [("cannot open Packages database in /var/lib/rpm", 100), ("file /etc/os-release: No such file or directory", 0)],
+)
+def test_yum_fails_if_the_owner_of_os_release_cannot_be_read(tmp_path: Path, error: str, exit_code: int) -> None:
+    system = centos(tmp_path, "8.2-2.2004.0.1.el8")
+    (system.recorded / "owner").write_text("file /usr/lib/os-release is not owned by any package\n")
+    (system.recorded / "owner.stderr").write_text(f"error: {error}\n")
+    done = system.patch(["dash"], "yum", "--dry-run")
+    assert (done.exit_code, b"rpm cannot read its database" in done.stderr) == (exit_code, exit_code != 0)
+
+
 def test_yum_keeps_the_repository_of_a_point_release(tmp_path: Path) -> None:
     system = centos(tmp_path, "7-9.2009.2.el7.centos")
     done = system.patch(["dash"], "yum", "--dry-run")
