@@ -24,7 +24,7 @@ from nanny_ops.protocol.text.plural import counted
 
 STATES: tuple[CveState, ...] = get_args(CveState)
 WITHOUT_DATA = frozenset({"unknown", "not_covered"})
-NO_AGENT = "No agent runs there."
+NO_AGENT = "No agent reports for that node."
 NO_ADVISORIES = (
     "There are no advisories, so nothing is known. 'nanny-ops cve feeds' shows whether the downloads are off or have "
     "failed. An admin enables them with 'nanny-ops cve enable', or imports a bundle with 'nanny-ops cve import'."

@@ -142,8 +142,7 @@ async def _target(visit: Visit, guest_id: str) -> tuple[Guest, dict[str, Any]]:
         if guest.gone_at is not None:  # its VMID may be that of another guest by now
             raise Conflict(f"Guest {guest.vmid} is gone.")
         if not (agent_id := selection_store.reporting(tx, [guest.team_id]).get((guest.scope, guest.node))):
-            awaited = missing_agent.awaited(tx, guest.scope, guest.node)
-            raise Conflict(awaited or f"No agent runs on the node of guest {guest.vmid}.")
+            raise Conflict(missing_agent.explain(tx, guest.scope, guest.node))
         return guest, agent_id
 
     guest, agent_id = await visit.control.database.read(read)

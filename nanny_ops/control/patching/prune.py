@@ -337,7 +337,7 @@ class _Choice:
         if guest is None or guest.unknown_since is not None:
             return "unknown", presence.reason or "The state of its guest is unknown."
         if agent is None:
-            return "no_agent", missing_agent.awaited(tx, guest.scope, guest.node) or f"No agent runs on {guest.node}."
+            return "no_agent", missing_agent.explain(tx, guest.scope, guest.node)
         if (PRUNE_BACKUPS if row.kind == "backup" else PRUNE) not in agent.features:
             return "cannot", f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot; update it."
         for other in prune_store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):

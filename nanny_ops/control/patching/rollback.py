@@ -138,8 +138,8 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
     try:
         _require_usable(tx, row)
         if (agent := agent_store.get(tx, agent_id, person.teams)) is None:
-            awaited = missing_agent.awaited(tx, guest.scope, guest.node) if guest else ""
-            reason = awaited or f"No agent runs on the node of guest {row.vmid}."
+            unreported = f"No agent reports guest {row.vmid}."
+            reason = missing_agent.explain(tx, guest.scope, guest.node) if guest else unreported
             raise Conflict(f"{reason} {BY_HAND}")  # noqa: TRY301
         request = RollbackRequest(agent_id=agent.id, vmid=row.vmid, snapshot=row.name)
         order_service.draft(tx, person, "rollback", agent, request, now)

@@ -52,8 +52,8 @@ def check_all(tx: Tx, person: Person, now: datetime) -> FleetCheck:
             if len(result.orders) >= MAX_ORDERS:
                 result.skipped.append(f"{found.name}: Only {MAX_ORDERS} are checked at once; check again afterwards.")
             elif candidate.agent is None:
-                awaited = missing_agent.awaited(tx, candidate.place.scope, candidate.node)
-                result.skipped.append(f"{found.name}: {awaited or 'No agent runs on its node.'}")
+                reason = missing_agent.explain(tx, candidate.place.scope, candidate.node)
+                result.skipped.append(f"{found.name}: {reason}")
             elif candidate.guest is not None and candidate.guest.status != "running":
                 query_service.record_not_running(candidate.guest.team_id, candidate.guest.scope)
                 why_not = guest_status.not_running(candidate.guest.status, candidate.node)

@@ -45,7 +45,7 @@ def obstacle(agent: Agent | None, target: str, known: ReadinessReport, *, is_own
     if known.release and (known.distribution, known.release) != (DISTRIBUTION, OLD):
         return f"nanny-ops upgrades only Debian {OLD}, and the guest was last seen with {known.label(known.release)}."
     if agent is None:
-        return "No agent runs on its node."
+        return "No agent reports for its node."
     return patch_upgrade.refusal_by(agent)
 
 

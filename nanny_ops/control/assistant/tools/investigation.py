@@ -54,7 +54,7 @@ def request_of(view: FleetView, args: Problem) -> tuple[Target, InvestigationReq
     if others:
         raise ValidationFailed("Which host or guest should I investigate?", field="targets")
     if target.agent is None:
-        raise Conflict(f"No agent runs on {target.node}; enroll one there to investigate {target.ref}.")
+        raise Conflict(f"No agent reports for {target.node}, so {target.ref} cannot be investigated.")
     # Only its node can show why a guest is not running.
     on_node = bool(target.vmid) and not target.is_up
     issue = f"Guest {target.vmid}: {args.issue}" if on_node else args.issue

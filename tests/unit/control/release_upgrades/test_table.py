@@ -45,7 +45,8 @@ def test_checking_all_names_what_it_skips_and_repeats_no_open_check(fleet: TestC
     first, second = (fleet.post("/api/readiness-checks").json() for _ in range(2))
     assert sorted(order["target"] for order in first["orders"]) == ["host", "lxc:100", "qemu:106"]
     assert [order["id"] for order in second["orders"]] == [order["id"] for order in first["orders"]]
-    assert {"db1: The guest is not running.", "far: No agent runs on its node."} <= set(first["skipped"])
+    sentences = {reason.partition(". ")[0] for reason in first["skipped"]}
+    assert {"db1: The guest is not running.", "far: No agent runs on its node pve3"} <= sentences
     assert any(text.startswith("web2: The agent on pve2 cannot check") for text in first["skipped"])
     assert row(fleet)["open_check"] in {order["id"] for order in first["orders"]}
 
