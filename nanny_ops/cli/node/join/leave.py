@@ -142,7 +142,8 @@ class Removal:
                 command = shlex.join(["pveum", "user", "token", "delete", *token_id.split("!")])
                 self.notes.append(
                     f"The API token {token_id} stays, because nanny-ops did not create it for this node. "
-                    f"If nothing else uses it, run:\n  {command}"
+                    "If nothing else uses the token, remove its permissions, which 'pveum acl list' shows. "
+                    f"Then run:\n  {command}"
                 )
         if not present.shared_users(found.node, held):
             yield from self._plan_pool(present, api)
