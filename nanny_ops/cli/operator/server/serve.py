@@ -106,6 +106,7 @@ def tune_interpreter() -> None:
     # The loaded code never becomes garbage, and a full collection visits every object of every stream.
     gc.freeze()
     # A page of a large fleet holds tens of thousands of objects for a moment; they should be gone before a collection.
+    # Collections are then rare, so the older generations take part in more of them, and their garbage does not pile up.
     gc.set_threshold(100_000, 1, 2)
 
 
