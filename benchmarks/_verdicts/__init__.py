@@ -20,5 +20,5 @@ MB (model-labelled). Take the first twenty, one per source package, whose servic
 
 Each scenario saves its health samples as ``SCENARIO.json.xz``, and its regression checks as ``SCENARIO.checks.xz``.
 Quick tests replay the copies in ``tests/recorded_watches`` and ``tests/recorded_checks``. If a rule needs other
-samples, run the scenario again and replace the copy.
+samples, run the scenario again and replace the copy. The ``first-use`` scenarios have no copies.
 """

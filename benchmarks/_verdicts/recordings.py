@@ -30,8 +30,6 @@ class RecordedChecks:
 
     #: The names of the harmful update; a healthy guest has none.
     guilty: list[str]
-    #: Whether a mail has named that update by day.
-    was_mailed: bool
     checks: list[RecordedCheck]
 
 
@@ -56,7 +54,7 @@ def save_checks(trial: Trial, file: Path) -> None:
         RecordedCheck(one.event, msgspec.convert(one.check, RegressionCheck)) for one in trial.findings if one.check
     ]
     if trial.findings:
-        recorded = RecordedChecks(sorted(trial.guilty), trial.is_named and trial.mails_by_day > 0, checks)
+        recorded = RecordedChecks(sorted(trial.guilty), checks)
         file.write_bytes(lzma.compress(msgspec.json.encode(recorded)))
 
 

@@ -24,16 +24,6 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.machine
 SUITES = {"bookworm": "12.", "trixie": "13."}
-GUEST = """lxc.rootfs.path = dir:/run/guest/root
-lxc.uts.name = guest
-lxc.net.0.type = empty
-lxc.init.cmd = /sbin/init
-lxc.mount.auto = proc:mixed sys:ro
-lxc.autodev = 1
-lxc.tty.max = 0
-lxc.pty.max = 64
-"""
-LAYERS = "lowerdir=/srv/guest,upperdir=/run/guest/upper,workdir=/run/guest/work"
 
 
 @pytest.fixture(scope="module", params=SUITES)

@@ -11,7 +11,7 @@ import pytest
 
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.guests.docker_image import docker_image, equip
-from nanny_ops.lab.guests.docker_variant import DEBIAN, TODAY, VARIANTS, Variant
+from nanny_ops.lab.guests.docker_variant import DEBIAN, TODAY, Variant
 from nanny_ops.lab.guests.registry import Registry
 from nanny_ops.lab.lab import Lab
 from nanny_ops.machine.targets.target import Lxc
@@ -20,8 +20,7 @@ from tests.support.containers import need_real_containers
 #: Seconds for a script in a guest, on a busy machine.
 DEADLINE = 300
 READY = "until docker info && curl --fail --silent http://127.0.0.1:5000/v2/; do sleep 0.5; done >/dev/null 2>&1"
-#: Marks for a test that runs with each variant of Docker, with the two that differ most, or with the newer of those.
-each_variant = pytest.mark.parametrize("variant", VARIANTS.values(), ids=str)
+#: Marks for a test that runs with the two variants of Docker that differ most, or with the newer of those.
 old_and_new = pytest.mark.parametrize("variant", [DEBIAN, TODAY], ids=str)
 today = pytest.mark.parametrize("variant", [TODAY], ids=str)
 

@@ -34,7 +34,6 @@ from tests.integration.control.inventory import reading
 from tests.integration.control.listener import deliver, order
 from tests.integration.control.old_agent import enrol_old
 
-SIGNED_IN = ("admin", "operator", "viewer", STRANGER)
 #: Never ends, and tells nothing before a subscription: it has its own test below.
 STREAM = "/api/realtime"
 #: The same for people, who hear of their own teams without asking.

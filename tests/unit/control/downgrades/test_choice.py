@@ -39,7 +39,6 @@ pytestmark = pytest.mark.safeguard
 
 PORT = Probe(kind="tcp", port=80)
 VENDORS = update("db=1=2", is_vendors=True)
-DAY = timedelta(days=1)
 
 
 @pytest.mark.parametrize(

@@ -26,8 +26,6 @@ from nanny_ops.protocol.text.clock import EPOCH, from_micros
 
 PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "operator"})
 ASKED = PatchRequest(agent_id="agent-1", mode="dry-run")
-#: What a container that Proxmox VE calls centos has told of itself, and the script for it; debian is from before it.
-SYSTEMS = [("", "dnf"), ("centos:7", "yum"), ("rocky:9.4", "dnf"), ("debian:12", "dnf")]
 
 
 @pytest.fixture

@@ -30,7 +30,6 @@ from nanny_ops.protocol.signature import (
 )
 from nanny_ops.protocol.text.clock import EPOCH
 
-HOME = (team_store.DEFAULT,)
 VIEWER, OPERATOR, ADMIN = (
     Person(f"user-{role}", f"{role}@example.com", role, False, {team_store.DEFAULT: role})
     for role in ("viewer", "operator", "admin")

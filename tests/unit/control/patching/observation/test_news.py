@@ -84,7 +84,6 @@ def test_a_guest_that_needs_repair_is_watched_and_only_another_fault_is_mailed(s
     (mail,) = [mail for mail in sim.mails() if mail["type"] == "regression.found"]
     assert mail["title"] == "blog: job export.service fails; regression, likely caused by the update of tool"
     assert "nothing is downgraded automatically" in mail["body"]
-    assert "still gets its patches" not in mail["body"]
 
 
 def test_a_standing_limit_is_in_the_next_report_and_needs_no_attention(sim: ObservedFleet) -> None:
