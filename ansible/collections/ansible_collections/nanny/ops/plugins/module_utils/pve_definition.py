@@ -94,7 +94,7 @@ def removal_of(
     """
     ids = {user: [f"{user}!{name}" for name in sorted(names)] for user, names in tokens.items()}
     users = [user for user in ids if all(one in token_ids for one in ids[user])]
-    in_use = {role for _, holder, role in grants if holder.partition("!")[0] not in users}
+    in_use = {role for _path, holder, role in grants if holder.partition("!")[0] not in users}
     in_use |= {role for role, user in OWN_ROLES.items() if user in ids and user not in users}
     leaving = [one for user in ids for one in ids[user] if one in token_ids]
     revoked = {one: sorted((path, role) for path, holder, role in grants if holder == one) for one in leaving}
