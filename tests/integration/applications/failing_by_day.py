@@ -1,4 +1,4 @@
-"""An image fails by day, and the command in the mail takes it back after its snapshot and its saved copy have gone.
+"""An image fails by day, and the search in the mail downgrades it after its snapshot and its saved copy have gone.
 
 ``python -m tests.integration.applications.failing_by_day HOME`` runs in namespaces of its own.
 """
@@ -15,13 +15,13 @@ from nanny_ops.lab.guests.docker_image import docker_image
 from nanny_ops.lab.images.image import cache_dir
 from tests.fakes.receiver import serve_mail
 from tests.integration.applications.moving_tag import REPOSITORY, boot
-from tests.integration.applications.patching import STAYS, compose, service
+from tests.integration.applications.patching import REGISTRY, STAYS, compose, service
 from tests.support.docker_lab import READY, DockerGuest
 from tests.support.waiting import until
 
 CRASHES = "until test -e /data/upload; do sleep 1; done; echo 'panic: runtime error: index out of range' >&2; exit 2"
 SAVED = "docker images --format '{{.Tag}}' | grep -c nanny-ops-saved || true"
-OFFER = re.compile(r"'nanny-ops (patch downgrade \S+ image:[^']+)'")
+OFFER = re.compile(r"'nanny-ops (patch downgrade \S+ --search[^']*)'")
 
 
 def play(opened: Site, guest: DockerGuest, mails: list[str]) -> dict[str, str]:
@@ -54,7 +54,8 @@ def play(opened: Site, guest: DockerGuest, mails: list[str]) -> dict[str, str]:
     seen["saved_after_prune"] = guest.sh(f"docker image prune --all --force >/dev/null; {SAVED}")
     seen["result"] = succeed(f"{command} --yes")  # in place of the answer at a terminal
     seen["after_downgrade"] = running()
-    seen["repeat"] = json.loads(succeed(f"{command} --yes --json"))["outcome"]
+    repeat = f"patch downgrade {guest.vmid} image:{REGISTRY}/app:latest --allow-vendor --yes --json"
+    seen["repeat"] = json.loads(succeed(repeat))["outcome"]
 
     succeed(patch)
     seen["held"] = succeed("hold list")
