@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
 from benchmarks._verdicts.server_image import package_image
 from nanny_ops.errors import MachineError
@@ -74,9 +75,19 @@ def unprivileged_guest() -> Iterator[Guest]:
             (container.rootfs / "etc/hostname").write_text("guest\n")
             (container.rootfs / "etc/hosts").write_text("127.0.0.1 localhost guest\n")
             (container.rootfs / "etc/machine-id").write_text(f"{uuid.uuid4().hex}\n")
-            container.start()
+            _start_without_newuidmap(container)
             guest = Guest(container)
             guest.sh("start_servers")
             yield guest
         finally:
             container.destroy()
+
+
+def _start_without_newuidmap(container: Container) -> None:
+    """Start a container whose ids /etc/subuid need not list; an installed newuidmap would refuse them, even to root.
+
+    LXC writes the id maps itself if the first newuidmap in its PATH is not setuid.
+    """
+    with tempfile.TemporaryDirectory() as folder, patch.dict(os.environ, PATH=f"{folder}:{os.environ['PATH']}"):
+        Path(folder, "newuidmap").touch(mode=0o755)
+        container.start()
