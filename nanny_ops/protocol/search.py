@@ -69,6 +69,8 @@ class SearchRecord:
     stop: str = ""
     detail: str = ""
     held: list[HeldVersion] = field(default_factory=list)
+    #: Whether no later run tests the ``undecided`` versions. Before 0.9.0, only the stop ``given_up`` said that.
+    is_final: bool = False
     #: What the first failure has broken, or the loss that has stayed after a rollback, as sentences.
     symptom: list[str] = field(default_factory=list)
     #: The snapshot that leads back to the packages from before the run; empty if nothing was installed.

@@ -18,11 +18,12 @@ def of(search: SearchRecord) -> ResultRecord:
     proofs = {(one.name, one.version): one.proof for one in search.held}
     has_loss = any(one.result == "loss_stays" for one in search.tries)
     is_cleared = not search.held and search.stop == "done" and bool(search.kept) and not has_loss
+    is_final = search.is_final or search.stop == "given_up"
     return result_record.of(
         headline(search),
         cause="not found: the failure did not recur, so no update is held" if is_cleared else held_text.causes(proofs),
         installed=counted(search.installed, "other update" if search.held else "update") if search.kept else None,
-        held=held_text.held(proofs) if search.stop == "given_up" else held_text.held_by_proof(proofs),
+        held=held_text.held(proofs) if is_final else held_text.held_by_proof(proofs),
         data_loss=discarded(search),
         note=why_stopped(search),
     )

@@ -206,7 +206,9 @@ def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
     held = [HeldVersion(name=one[0], version=one[1], proof=_proof(own, one, refused)) for one in versions]
     way_back = snapshots.way_back(run, target) if record.kept else None
     snapshot = way_back.name if way_back else ""
-    return progress.with_record(target, replace(record, stop=stop, detail=detail, held=held, snapshot=snapshot))
+    is_final = stop == "given_up" or own.search.has_given_up
+    ended = replace(record, stop=stop, detail=detail, held=held, is_final=is_final, snapshot=snapshot)
+    return progress.with_record(target, ended)
 
 
 def _proof(own: FailureHistory, version: Version, refused: set[Version]) -> Proof:

@@ -15,6 +15,7 @@ from nanny_ops.control.investigations import trigger
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune, rollback
+from nanny_ops.protocol import search_result
 from nanny_ops.protocol.agents.feature import ANNOUNCED, INVESTIGATION
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -230,6 +231,20 @@ def test_a_guest_that_takes_mail_gets_its_fixes_and_no_try_that_is_likely_to_fai
     fleet = make(names_suspects=is_named, intake=[Intake(kind="mail", name="tcp/25")])
     search = night(fleet).verdict.search
     assert (search.stop, search.rollbacks, fleet.pending()) == (stop, 1, {"shop": left})
+
+
+def test_result_says_whether_a_later_run_tests_the_candidates_of_a_guest_that_receives_mail(make: Make) -> None:
+    fleet = make(names_suspects=False, intake=[Intake(kind="mail", name="tcp/25")])
+    first = night(fleet).verdict.search
+    fleet.run(7 * 24 * HOUR)
+    second = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search
+    assert (first.stop, second.stop) == ("intake", "intake")
+    assert search_result.of(first).values("held") == [
+        "a 2, b 2, c 2, d 2, e 2, shop 2, until the faulty update is found"
+    ]
+    assert search_result.of(second).values("held") == ["e 2, shop 2, until a newer version is available"]
+    fleet.run(7 * 24 * HOUR)
+    assert (len(fleet.guests["shop"].rollbacks), fleet.pending()) == (2, {"shop": ["e", "shop"]})
 
 
 def test_after_a_loss_that_outlasts_the_rollback_all_is_installed_and_the_loss_is_reported(make: Make) -> None:
