@@ -326,7 +326,16 @@ def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
             item = replace(item, detail=f"{item.detail} Not counted here: {names}.")
         yield item
     if hosts:
-        yield _with_next_run(fleet, Item("bad", AGENTS, f"Security updates for {counted(len(hosts), 'host')}"), hosts)
+        yield _host_fixes(fleet, hosts)
+
+
+def _host_fixes(fleet: Overview, hosts: Mapping[str, Assessment]) -> Item:
+    packages = sum(host.waits.security - fleet.held.fixes.get(key, 0) for key, host in hosts.items())
+    title = f"Security updates for {counted(len(hosts), 'host')}"
+    item = _with_next_run(fleet, Item("bad", AGENTS, title, f"{counted(packages, 'package')} to install."), hosts)
+    if item.tone == "bad" and any(host.proxmox is not None for host in hosts.values()):
+        return replace(item, advice="'nanny-ops node patch' plans the update of the nodes.")
+    return item
 
 
 def _with_next_run(fleet: Overview, item: Item, machines: Mapping[str, Assessment]) -> Item:

@@ -195,3 +195,12 @@ def test_an_item_of_the_installation_has_a_button(fleet: TestClient) -> None:
     fleet.post("/api/schedules", json={"name": "w", "time": "sat 02:00"}).raise_for_status()
     assert "Run 'nanny-ops notification add" in fleet.get("/api/overview").text
     assert 'href="/console/notifications/new">Add a' in sign_in_as(fleet, "admin").get("/console").text
+
+
+def test_security_updates_of_a_node_come_with_the_next_step(fleet: TestClient, now: datetime) -> None:
+    Reporter(fleet).report(now, 1, "8.4.1")
+    order = fleet.post("/api/patches", json={"agent_id": "a1", "mode": "dry-run"}).json()
+    Reporter(fleet).finish(order["id"], "vim", "openssl")
+    details = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}
+    advice = "'nanny-ops node patch' plans the update of the nodes."
+    assert details["Security updates for 1 host"] == f"1 package to install. {advice}"
