@@ -181,7 +181,7 @@ def _is_plain(entry: Entry) -> bool:
 
 
 def _after_patch(entry: Entry) -> str:
-    pending = entry.pending_words.replace(" pending", " that this run did not install")
+    pending = entry.left_words
     return f"{pending} (held: {entry.suspects})" if pending and entry.suspects else pending
 
 

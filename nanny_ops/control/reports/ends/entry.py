@@ -129,6 +129,13 @@ class Entry:
         """Return a few words on its pending updates, if it has any."""
         return PENDING[self.pending.status] if self.pending else ""
 
+    @property
+    def left_words(self) -> str:
+        """Return a few words on the updates that are pending after its patch, if it has any."""
+        if self.pending is None or self.pending.status == "unknown":
+            return self.pending_words
+        return f"{self.pending.status} that this run did not install"
+
 
 def of_targets(
     tx: Tx,
