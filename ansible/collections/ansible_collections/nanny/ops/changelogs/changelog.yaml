@@ -394,4 +394,4 @@ releases:
       - description: The path of the token file that nanny.ops.site has written
         name: token_file
         namespace: null
-    release_date: '2027-01-04'
+    release_date: '2027-01-05'
