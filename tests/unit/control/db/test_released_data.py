@@ -34,6 +34,7 @@ REVISIONS = {
     "0.6.0": "0058",
     "0.7.0": "0061",
     "0.8.0": "0061",
+    "0.9.0": "0063",
 }
 #: The tables of which no migration may lose a row.
 KEPT = ("agents", "guests", "notification_targets", "operations", "package_exceptions", "schedules", "users")
@@ -101,7 +102,7 @@ def test_the_data_of_a_release_is_migrated_whole(version: str, tmp_path: Path) -
 
 
 @pytest.mark.postgres
-@pytest.mark.parametrize(("version", "empty"), [("0.5.0", set()), (LAST_RELEASE, {"package_exceptions", "schedules"})])
+@pytest.mark.parametrize(("version", "empty"), [("0.5.0", set()), (LAST_RELEASE, set())])
 def test_the_data_of_a_recent_release_is_migrated_whole_on_postgres(
     version: str, empty: set[str], postgres_url: str, tmp_path: Path
 ) -> None:
