@@ -137,8 +137,7 @@ async def _list_models(model: ModelSettings) -> None:
     """Ask a provider for its models, which checks the key and costs no tokens."""
     key, base = model.read_key(), model.base_url.rstrip("/")
     if model.provider == "anthropic":
-        base = f"{(base or anthropic.DEFAULT_URL).removesuffix('/v1')}/v1"
-        headers = {"x-api-key": key, "anthropic-version": anthropic.API_VERSION}
+        base, headers = anthropic.endpoint(base, key)
     else:
         base, headers = base or openai.DEFAULT_URL, {"Authorization": f"Bearer {key}"} if key else {}
     url = f"{base}/models"

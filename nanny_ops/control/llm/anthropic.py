@@ -14,6 +14,14 @@ DEFAULT_URL = "https://api.anthropic.com"
 API_VERSION = "2023-06-01"
 
 
+def endpoint(base_url: str, api_key: str) -> tuple[str, dict[str, str]]:
+    """Return the API's address, which ends with ``/v1``, and the headers of a request to it."""
+    base = (base_url or DEFAULT_URL).rstrip("/").removesuffix("/v1")
+    # Anthropic's own SDK sends a bearer token. Compatible servers may still read only x-api-key.
+    key = {"Authorization": f"Bearer {api_key}"} if base == DEFAULT_URL else {"x-api-key": api_key}
+    return f"{base}/v1", {**key, "anthropic-version": API_VERSION}
+
+
 class _Block(Struct):
     type: str
     text: str = ""
@@ -69,8 +77,7 @@ class AnthropicProvider:
         )
 
     async def _send(self, prompt: Prompt) -> _Response:
-        url = f"{(self.base_url or DEFAULT_URL).rstrip('/').removesuffix('/v1')}/v1/messages"
-        headers = {"x-api-key": self.api_key, "anthropic-version": API_VERSION}
+        base, headers = endpoint(self.base_url, self.api_key)
         body = {
             "model": self.model,
             "system": prompt.system,
@@ -78,4 +85,4 @@ class AnthropicProvider:
             "max_tokens": self.answer_tokens,
             "output_config": prompt.schema and {"format": {"type": "json_schema", "schema": prompt.schema}},
         }
-        return await post(self.model, url, headers, with_fields(body, self.request_fields), _Response)
+        return await post(self.model, f"{base}/messages", headers, with_fields(body, self.request_fields), _Response)

@@ -1,6 +1,8 @@
 """Requests to the Messages API."""
 
-from nanny_ops.control.llm.anthropic import AnthropicProvider
+import pytest
+
+from nanny_ops.control.llm.anthropic import AnthropicProvider, endpoint
 from nanny_ops.control.llm.provider import Completion, Prompt
 from nanny_ops.protocol.investigation import ChatMessage
 from tests.fakes.model import serve_model
@@ -16,6 +18,12 @@ async def test_request_and_answer_with_either_form_of_the_url() -> None:
             assert answer == Completion("Because.", "m", 150, 20)
             assert (path, headers["x-api-key"], headers["anthropic-version"]) == ("/v1/messages", "key", "2023-06-01")
             assert (body["system"], body["messages"]) == ("Be brief.", [{"role": "user", "content": "Why?"}])
+
+
+@pytest.mark.parametrize("url", ["", "https://api.anthropic.com", "https://api.anthropic.com/v1/"])
+def test_anthropic_itself_gets_the_key_as_a_bearer_token(url: str) -> None:
+    headers = {"Authorization": "Bearer key", "anthropic-version": "2023-06-01"}
+    assert endpoint(url, "key") == ("https://api.anthropic.com/v1", headers)
 
 
 async def test_a_model_that_refuses_a_schema_is_asked_without() -> None:
