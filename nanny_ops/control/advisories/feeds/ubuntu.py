@@ -19,6 +19,7 @@ SERIES = {
     "25.04": "plucky",
     "25.10": "questing",
     "26.04": "resolute",
+    "26.10": "stonking",
 }
 #: CVEs and versions of one source package: many times those of a kernel.
 MAX_PARTS = 200_000
