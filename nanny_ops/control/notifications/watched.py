@@ -1,6 +1,7 @@
 """What a person has ordered and looks at needs no message: a dry run or a plan gets none, a patch one for its failure.
 
-This is for the targets of people. Those of programs, and those with the rule ``all``, get every event.
+This is for the targets of people. Those of programs, and those with the rule ``all``, get every event. No target gets a
+report of a maintenance plan, which is not listed among the reports either.
 """
 
 from nanny_ops.control.db.database import Tx
@@ -44,11 +45,11 @@ def spares_event(tx: Tx, target: Target, record: Record) -> bool:
 
 def spares_report(tx: Tx, target: Target, work: Subject, report: Message) -> bool:
     """Return whether a target gets no message with the report of some work."""
-    if target.type != "apprise" or work.parent is None:
+    if work.parent is None:
         return False
     if _is_dry_run(tx, work.parent):
-        return True
-    if not _is_by_hand(work.parent):
+        return target.type == "apprise" or work.parent.kind == "maintenance"
+    if target.type != "apprise" or not _is_by_hand(work.parent):
         return False
     return report.severity != "failure" or not _HEARS_FAILURES.isdisjoint(target.rules)
 

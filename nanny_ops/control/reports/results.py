@@ -274,6 +274,8 @@ def _result(facts: _Facts, *, changed: bool) -> Result:
         return failed if state in {"failed", "missed"} else Result.SKIPPED if state == "skipped" else Result.NOT_STARTED
     if facts.verdict is not None and facts.verdict.reason("kernel_withheld"):
         return Result.LEFT_OUT
+    if state == "failed" and facts.step == "patch" and patch and patch.mode == "dry-run" and not facts.reboot:
+        return Result.LEFT_OUT  # it was stopped after its update check, as by a gate of a maintenance
     if state == "failed":
         return Result.ROLLED_BACK if facts.outcome == Outcome.ROLLED_BACK else Result.FAILED_LATER
     if state == "missed" or (state == "skipped" and facts.step == "reboot"):

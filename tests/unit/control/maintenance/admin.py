@@ -18,23 +18,26 @@ URL = "mailto://127.0.0.1"
 
 
 class Admin:
-    def __init__(self, fleet: SimulatedFleet) -> None:
-        request, endpoint = NotificationRequest(name="me", url=URL, rules=MAIL_RULES), Endpoint("apprise", URL, URL)
+    def __init__(self, fleet: SimulatedFleet, kind: str = "apprise") -> None:
+        request, endpoint = NotificationRequest(name="me", url=URL, rules=MAIL_RULES), Endpoint(kind, URL, URL)
         self.fleet = fleet
         self.key = fleet.database.write_now(
             lambda tx: notification_target.create(tx, ADMIN, request, endpoint, fleet.now)
         ).id
 
     def mails(self) -> list[str]:
+        found = self.queued()
+        assert found
+        return found
+
+    def queued(self) -> list[str]:
         def read(tx: Tx) -> list[str]:
             last = None
             while last != (last := notification_store.get(tx, self.key).last_seq):
                 outbox.collect(tx, self.key, Settings(), self.fleet.now)
             return ["{title}\n{body}".format(**item.message) for item in notification_store.pending(tx, self.key, 100)]
 
-        found = self.fleet.database.write_now(read)
-        assert found
-        return found
+        return self.fleet.database.write_now(read)
 
     def status(self) -> str:
         loaded = self.fleet.database.read_now(lambda tx: overview.load(tx, PERSON, Settings(), self.fleet.now))

@@ -1,5 +1,7 @@
 """What the mails of a maintenance say."""
 
+import pytest
+
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
@@ -9,10 +11,13 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.reports.results import Result
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.regression import CRASHED, Regression, SuspectedUpdate
 from nanny_ops.protocol.report import WorkReport
 from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.site import Nodes
 
 
@@ -51,3 +56,17 @@ def test_report_names_a_regression_and_the_update_that_the_next_node_has_left(no
     assert told["Needs attention"] == ["pve1"]
     assert told["Held back"] == ["tool 2"]
     assert report_of(nodes).summary[1].items[0].status == "skipped on pve2"
+
+
+@pytest.mark.parametrize("kind", ["apprise", "webhook"])
+@pytest.mark.parametrize("outcome", ["ok", "blocked"])
+def test_a_plan_sends_nothing_and_reports_no_failed_patch(nodes: Nodes, kind: str, outcome: str) -> None:
+    admin = Admin(nodes, kind)
+    if outcome == "blocked":
+        nodes.cluster.closed = [Gate(name="ceph", state="unknown", reason="got timeout")]
+    nodes.patch("pve2", policy={"mode": "dry-run"})
+    assert nodes.after(600).outcome == outcome
+    assert admin.queued() == []
+    report = report_of(nodes)
+    assert [one.result for one in report.targets] == [Result.CHECKED if outcome == "ok" else Result.LEFT_OUT]
+    assert not any(item.record.values("installed") for part in report.summary for item in part.items if item.record)
