@@ -97,6 +97,8 @@ class NotificationTarget:
     endpoint_changed: bool = False
     #: What to set in the monitor of a heartbeat; a warning for a webhook that has the URL of a monitor.
     advice: str = ""
+    #: The addresses that the mail server refused in the last attempt.
+    refused: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -116,7 +118,7 @@ class Notification:
 
 @dataclass(frozen=True, kw_only=True)
 class NotificationDelivery:
-    """The delivery status of a message."""
+    """The delivery status of a message; a mail is ``sent`` when the server has accepted it for all recipients."""
 
     status: DeliveryStatus
     attempts: int
@@ -124,3 +126,6 @@ class NotificationDelivery:
     created_at: str
     sent_at: str | None
     message: Notification
+    #: The recipients of a mail for whom the server has accepted it, and those that it has refused.
+    accepted: list[str] = field(default_factory=list)
+    refused: list[str] = field(default_factory=list)

@@ -1,5 +1,6 @@
 """Receivers of notifications on loopback: an HTTP server and an SMTP server."""
 
+import asyncio
 import base64
 import email.policy
 import hmac
@@ -13,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 from aiosmtpd.controller import Controller
-from aiosmtpd.smtp import AuthResult, Envelope, Session
+from aiosmtpd.smtp import SMTP, AuthResult, Envelope, Session
 
 from tests.support.ports import free_port
 
@@ -38,6 +39,8 @@ class Post:
 class Hook:
     url: str = ""
     status: int = 200
+    #: Another status for the requests that contain a text.
+    status_for: dict[str, int] = field(default_factory=dict)
     posts: list[Post] = field(default_factory=list)
 
     @property
@@ -52,7 +55,9 @@ def serve_hook() -> Iterator[Hook]:
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             headers = {name.lower(): value for name, value in self.headers.items()}
-            post = Post(headers, self.rfile.read(int(headers["content-length"])), hook.status)
+            body = self.rfile.read(int(headers["content-length"]))
+            status = next((status for text, status in hook.status_for.items() if text.encode() in body), hook.status)
+            post = Post(headers, body, status)
             hook.posts.append(post)
             self.send_response_only(post.status)
             self.send_header("Content-Length", "0")
@@ -76,13 +81,45 @@ class Mailbox:
     #: The subject and the plain text of each mail.
     texts: list[str] = field(default_factory=list)
 
+    #: The answer for a recipient that is refused, and for a mail that contains a text.
+    refusals: dict[str, str] = field(default_factory=dict)
+    rejections: dict[str, str] = field(default_factory=dict)
+    #: ``drop`` closes the connection at QUIT, and ``hang`` does not answer it.
+    at_quit: str = ""
+    #: Seconds between taking a mail and confirming it.
+    delay: float = 0
+    #: Each address that was asked for, and the recipients of each mail.
+    asked: list[str] = field(default_factory=list)
+    envelopes: list[list[str]] = field(default_factory=list)
+
+    def subjects(self, address: str) -> list[str]:
+        return [mail["subject"] for mail, to in zip(self.mails, self.envelopes, strict=True) if address in to]
+
+    async def handle_RCPT(self, _server: object, _session: object, envelope: Envelope, address: str, _: object) -> str:  # noqa: N802
+        self.asked.append(address)
+        if address not in self.refusals:
+            envelope.rcpt_tos.append(address)
+        return self.refusals.get(address, "250 OK")
+
+    async def handle_QUIT(self, server: SMTP, _session: object, _envelope: object) -> str:  # noqa: N802
+        if self.at_quit == "drop":
+            server.transport.abort()
+        elif self.at_quit == "hang":
+            await asyncio.Event().wait()
+        return "221 Bye"
+
     async def handle_DATA(self, _server: object, session: Session, envelope: Envelope) -> str:  # noqa: N802
         if self.needs_login and not session.authenticated:
             return "530 5.7.0 Authentication required"
         mail = email.message_from_bytes(envelope.original_content or b"", policy=email.policy.default)
         body = mail.get_body(("plain",))
-        self.texts.append(f"{mail['subject']}\n{body.get_content() if body else ''}")
+        text = f"{mail['subject']}\n{body.get_content() if body else ''}"
+        if answer := next((answer for word, answer in self.rejections.items() if word in text), ""):
+            return answer
+        self.texts.append(text)
+        self.envelopes.append(list(envelope.rcpt_tos))
         self.mails.append(mail)
+        await asyncio.sleep(self.delay)
         return "250 OK"
 
 

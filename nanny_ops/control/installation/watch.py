@@ -19,6 +19,7 @@ from nanny_ops.control.installation.checks.control_plane import MAKE_ROOM
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.notifications import message, rule
 from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications.retry import Attempt
 from nanny_ops.control.settings import Settings
 
 #: A longer time between two ticks means that the machine has slept, or that its clock has jumped.
@@ -35,8 +36,8 @@ class InstallationWatch:
     #: Returns why nothing can be stored, if so.
     storage_problem: Callable[[], Awaitable[str]]
     _last_tick: datetime | None = None
-    #: The targets that know that nothing can be stored, and when that was last so.
-    _alarmed: set[str] = field(default_factory=set)
+    #: The last attempt to tell each target that nothing can be stored, and when that was last so.
+    _alarmed: dict[str, Attempt] = field(default_factory=dict)
     _last_fault: datetime | None = None
 
     async def tick(self) -> None:
@@ -67,9 +68,14 @@ class InstallationWatch:
             title, lines = "The control plane's database is damaged", [fault]
         alarm = message.alarm(title, lines, now)
         targets = await self.database.read(lambda tx: notification_store.of_teams(tx, team_store.every(tx)))
-        due = [one for one in targets if one.enabled and rule.hears_own_problems(one) and one.id not in self._alarmed]
-        errors = await asyncio.gather(*(outbox.attempt(self.database, target, alarm, now) for target in due))
-        self._alarmed |= {target.id for target, error in zip(due, errors, strict=True) if error is None}
+        untried = Attempt(is_final=False)
+        last = [(one, self._alarmed.get(one.id, untried)) for one in targets if rule.hears_own_problems(one)]
+        due = {
+            target.id: outbox.attempt(self.database, target, [alarm], now, earlier.answers)
+            for target, earlier in last
+            if target.enabled and not earlier.is_final
+        }
+        self._alarmed.update(zip(due, await asyncio.gather(*due.values()), strict=True))
 
 
 def _record(tx: Tx, team_id: str, found: Sequence[Problem], now: datetime) -> None:

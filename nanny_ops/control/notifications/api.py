@@ -7,6 +7,7 @@ from nanny_ops.control.admin.dependency import own_problem
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.notifications import answers as mail_answers
 from nanny_ops.control.notifications import heartbeat, message, outbox, sender
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
@@ -92,19 +93,24 @@ async def send_test_notification(target: str, person: AsPerson, control: Control
     row = await control.database.read(lambda tx: notification_target.writable(tx, person, target))
     await control.database.write(lambda tx: audit.note(tx, "notification.test", row.id, now, row.team_id))
     sample = message.sample(row.name, now)
+    accepted: list[str] = []
+    refused: list[str] = []
     if row.type == HEARTBEAT:
         reason = await _test_heartbeat(control, row)
     else:
-        error = await outbox.attempt(control.database, row, sample, now)
-        reason = error.message if error else ""
-        await control.database.write(lambda tx: notification_target.record_test(tx, row.id, reason, now))
+        result = await outbox.attempt(control.database, row, [sample], now, {})
+        reason = result.error
+        accepted, refused = mail_answers.accepted(result.answers), mail_answers.refused(result.answers)
+        await control.database.write(lambda tx: notification_target.record_test(tx, row.id, reason, now, refused))
     return NotificationDelivery(
         status="failed" if reason else "sent",
         attempts=1,
         error=reason,
         created_at=sample.timestamp,
-        sent_at=None if reason else sample.timestamp,
+        sent_at=None if reason and not accepted else sample.timestamp,
         message=sample.to_notification(),
+        accepted=accepted,
+        refused=refused,
     )
 
 

@@ -10,6 +10,7 @@ import logging
 import mimetypes
 import os
 import re
+import signal
 import socket
 import sys
 import zoneinfo
@@ -23,6 +24,7 @@ from urllib.parse import quote, unquote_plus, urlencode
 import apprise
 
 from nanny_ops.control.notifications import smtp, webhook_body
+from nanny_ops.control.notifications.answers import Answers
 from nanny_ops.control.support.outbound import check_address
 from nanny_ops.errors import NannyError, ServiceFailed, ValidationFailed
 
@@ -104,12 +106,11 @@ def load(url: str) -> Any:
     return plugin
 
 
-def send(url: str, message: Mapping[str, str]) -> None:
+def send(url: str, message: Mapping[str, str], settled: Answers) -> Answers:
     """Send a message: whole by mail, else in its short form. Raises ValidationFailed, ServiceFailed."""
     name = _name(plugin := load(url))
     if name == "email":
-        smtp.send(plugin, message, html=not _has_parameter(url, "format=text"))
-        return
+        return smtp.send(plugin, message, settled, html=not _has_parameter(url, "format=text"))
     plugin = load(_with_defaults(url, name, message))
     title, body = f"[nanny-ops] {message['title']}", message["short"] or message["body"]
     if name in MARKDOWN_CHATS:  # a text that is split would leave its block
@@ -127,6 +128,7 @@ def send(url: str, message: Mapping[str, str]) -> None:
         ]
         reason = f" ({found[-1].strip()})" if found else ""
         raise ServiceFailed(f"Sending by {plugin.service_name} failed{reason}; check the URL and the server.")
+    return {}
 
 
 def _cut(text: str, limit: int) -> str:
@@ -153,6 +155,8 @@ def _with_defaults(url: str, name: str, message: Mapping[str, str]) -> str:
 
 def main() -> None:
     """Check the request's ``url``, and send its ``message`` if it has one."""
+    # systemd signals the whole service, which then waits to learn whether this message has arrived.
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
     request = json.load(sys.stdin)
     mimetypes.init()
     # Before the guard, which would keep their bytecode from being cached.
@@ -162,11 +166,12 @@ def main() -> None:
     sys.addaudithook(guard)
     try:
         plugin = load(request["url"])
-        if request["message"]:
-            send(request["url"], request["message"])
-        json.dump({"service": str(plugin.service_name)}, sys.stdout)
+        answers = send(request["url"], request["message"], request["settled"]) if request["message"] else {}
+        response = {"service": str(plugin.service_name), "answers": answers}
     except NannyError as error:
-        json.dump({"error": guard.refusal or error.message}, sys.stdout)
+        response = {"error": guard.refusal or error.message, "details": error.details}
+    json.dump(response, sys.stdout)
+    sys.stdout.flush()
 
 
 if __name__ == "__main__":

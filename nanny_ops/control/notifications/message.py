@@ -53,6 +53,15 @@ def of_event(tx: Tx, event: Event, record: rule.Record, address: str) -> Message
     )
 
 
+def of_bare_event(event: Event, address: str) -> Message:
+    """Return the message about an event whose text cannot be created."""
+    record = event.payload["record"]
+    title = f"{record['name'] or record['object']}: {event.kind}"
+    lines = ["The text of this message could not be created. The control plane's log has the cause."]
+    made = _message(event.kind, record["at"], "warning", title, lines)
+    return replace(made, url=f"{address}/console", data={"seq": event.seq, **record})
+
+
 def of_sections(
     kind: str,
     at: str,

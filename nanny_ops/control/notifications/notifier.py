@@ -9,19 +9,22 @@ from functools import partial
 
 import structlog
 
-from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.worker import Worker
 from nanny_ops.control.fleet import own_address
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.errors import Unavailable
 
 log = structlog.get_logger()
 #: Seconds between two rounds: at least, so that a burst of events costs one; at most, since the clock may jump.
 MIN_SLEEP, MAX_SLEEP = 0.5, 60.0
-#: Seconds that attempts may take to finish at shutdown; an interrupted one is repeated.
-GRACE = 5
+#: Seconds after a round that has failed.
+RETRY = 5
+#: Seconds that attempts may take to finish at shutdown; an interrupted one would be repeated, though it may arrive.
+GRACE = 30
 #: Targets that are served at once.
 PARALLEL = 8
 
@@ -40,7 +43,7 @@ class Notifier:
     def __post_init__(self) -> None:
         """Start nothing yet."""
         self._worker = Worker(
-            self.bus, self._round, failure="notifications not queued", retry=GRACE, pause=MIN_SLEEP, topic=Topic.FLEET
+            self.bus, self._round, failure="notifications not queued", retry=RETRY, pause=MIN_SLEEP, topic=Topic.FLEET
         )
 
     def start(self) -> None:
@@ -57,22 +60,35 @@ class Notifier:
     async def _round(self) -> float:
         """Fill the queues and start what is due; return the seconds until the next round."""
         seconds = MAX_SLEEP
-        for target_id, not_before, unread in await self.database.read(notification_store.with_work):
-            from nanny_ops.control.notifications import outbox  # not loaded without targets
-
+        for target_id, unread in await self.database.read(notification_store.with_work):
             if unread:
-                address = await asyncio.to_thread(own_address.for_links, self.settings)
-                collect = partial(
-                    outbox.collect, target_id=target_id, settings=self.settings, now=self.clock(), address=address
-                )
-                await self.database.write(collect)
-                seconds = 0
-            if wait := outbox.seconds_to_wait(not_before, self.clock()):
-                seconds = min(seconds, wait)
-            elif target_id not in self._sending:
+                seconds = min(seconds, await self._collect(target_id))
+            if target_id in self._sending:
+                continue
+            wait = await self.database.read(partial(_seconds_to_wait, target_id=target_id, now=self.clock()))
+            if wait == 0:
                 task = self._sending[target_id] = asyncio.create_task(self._drain(target_id), name=target_id)
                 task.add_done_callback(self._on_task_done)
+            elif wait is not None:
+                seconds = min(seconds, wait)
         return seconds
+
+    async def _collect(self, target_id: str) -> float:
+        """Fill the queue of a target; return the seconds until more can be read."""
+        from nanny_ops.control.notifications import outbox  # not loaded without targets
+
+        address = await asyncio.to_thread(own_address.for_links, self.settings)
+        collect = partial(
+            outbox.collect, target_id=target_id, settings=self.settings, now=self.clock(), address=address
+        )
+        try:
+            await self.database.write(collect)
+        except Unavailable:
+            raise
+        except Exception as error:  # the other targets, and what is queued, must not wait for it
+            log.error("notifications not queued", target=target_id, exc_info=error)
+            return RETRY
+        return 0
 
     async def _drain(self, target_id: str) -> None:
         from nanny_ops.control.notifications import outbox
@@ -87,3 +103,10 @@ class Notifier:
         self._worker.wake()
         if not task.cancelled() and (error := task.exception()):
             log.error("notifications not sent", target=task.get_name(), exc_info=error)
+
+
+def _seconds_to_wait(tx: Tx, target_id: str, now: datetime) -> float | None:
+    from nanny_ops.control.notifications import retry  # not loaded without targets
+
+    target = notification_store.get(tx, target_id)
+    return None if target is None else retry.seconds_to_wait(tx, target, now)

@@ -75,8 +75,6 @@ async def add_notification(visit: AsVisit) -> Response:
     choice = {"heartbeat": True} if "heartbeat" in sent else await _read_choice(visit)
     body = parse(NotificationRequest, values | choice)
     added = await notification_api.create_notification_target(body, visit.person, visit.control)
-    if added.secret:  # its receiver cannot verify a test before it has the secret
-        return visit.render("notification_secret.html", target=added)
     return await _test(visit, added, f"Added {added.name}. ")
 
 
@@ -86,8 +84,6 @@ async def change_notification(visit: AsVisit, target: str) -> Response:
     """Change a target; an empty URL or password stays as it is."""
     body = await read_change(visit, target)
     changed = await notification_api.change_notification_target(target, body, visit.person, visit.control)
-    if changed.secret:
-        return visit.render("notification_secret.html", target=changed)
     if body.url:
         return await _test(visit, changed, f"Saved {changed.name}. ")
     return visit.redirect(f"{LIST}/{changed.id}", f"Saved {changed.name}.")
@@ -128,8 +124,10 @@ async def remove_notification(visit: AsVisit, target: str) -> Response:
 
 
 async def _test(visit: AsVisit, target: NotificationTarget, done: str = "") -> Response:
-    """Send a test message and go to the target's page, which shows the error if there was one."""
+    """Send a test message and go to the target's page, which shows any error; a new secret is shown first."""
     delivery = await notification_api.send_test_notification(target.id, visit.person, visit.control)
+    if target.secret:
+        return visit.render("notification_secret.html", target=target, test=delivery)
     notice = done if delivery.error else f"{done}Sent a test message to {', '.join(target.recipients) or target.name}."
     return visit.redirect(f"{LIST}/{target.id}", notice.strip())
 

@@ -12,8 +12,10 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from functools import partial
+from typing import Any
 
 from nanny_ops.control.notifications import monitor, webhook_body
+from nanny_ops.control.notifications.answers import Answers
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.support import outbound
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
@@ -53,16 +55,19 @@ async def check(url: str, *, is_heartbeat: bool = False) -> Endpoint:
         if outbound.origin(url) not in CHAT_ORIGINS:
             return Endpoint("webhook", outbound.origin(url), url)
     try:
-        return Endpoint("apprise", await _apprise(url, None), url)
+        return Endpoint("apprise", (await _apprise({"url": url, "message": None}))["service"], url)
     except ServiceFailed as error:
         raise ValidationFailed(error.message, field="url") from None
 
 
-async def send(endpoint: Endpoint, message: Message, now: datetime) -> None:
-    """Make one attempt. Raises ServiceFailed, ServiceTimeout, and ValidationFailed for a forbidden address."""
+async def send(endpoint: Endpoint, message: Message, now: datetime, settled: Answers | None = None) -> Answers:
+    """Make one attempt; a mail leaves out the ``settled`` recipients, and returns the answers for all of them.
+
+    Raises ServiceFailed, ServiceTimeout, and ValidationFailed for a forbidden address.
+    """
     if endpoint.type == "apprise":
-        await _apprise(endpoint.url, message)
-        return
+        response = await _apprise({"url": endpoint.url, "message": asdict(message), "settled": settled or {}})
+        return dict(response["answers"])
     body = json.dumps(webhook_body.for_url(endpoint.url, message.to_notification())).encode()
     timestamp = str(int(now.timestamp()))
     signature = hmac.digest(signing_key(endpoint.secret), f"{message.id}.{timestamp}.".encode() + body, "sha256")
@@ -73,6 +78,7 @@ async def send(endpoint: Endpoint, message: Message, now: datetime) -> None:
         "Webhook-Signature": f"v1,{base64.b64encode(signature).decode()}",
     }
     await outbound.post(endpoint.url, body, headers)
+    return {}
 
 
 def new_secret() -> str:
@@ -90,19 +96,22 @@ def signing_key(secret: str) -> bytes:
         raise ValidationFailed(f"secret: give plain text, or Base64 after '{SECRET_PREFIX}'.", field="secret") from None
 
 
-async def _apprise(url: str, message: Message | None) -> str:
-    """Return the name of the service. The process gets the URL on stdin, and of the environment only the CAs."""
-    request = json.dumps({"url": url, "message": asdict(message) if message else None}).encode()
+async def _apprise(request: dict[str, Any]) -> dict[str, Any]:
+    """Return the response of the process. It gets the URL on stdin, and of the environment only the CAs."""
     argv = [sys.executable, "-P", "-m", f"{__package__}.apprise_process"]
     cas = ssl.get_default_verify_paths().cafile
     environment = {"LANG": "C.UTF-8", **(dict.fromkeys(("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE"), cas) if cas else {})}
-    start = partial(run, argv, timeout=DEADLINE, stdin=request, env=environment, cap=65_536)
+    start = partial(
+        run, argv, timeout=DEADLINE, grace=1, stdin=json.dumps(request).encode(), env=environment, cap=65_536
+    )
     done = await asyncio.get_running_loop().run_in_executor(_PROCESSES, start)
-    if done.timed_out:
-        raise ServiceTimeout(f"The service did not answer within {DEADLINE} seconds.")
-    response = {"error": f"Apprise cannot use this URL (exit code {done.exit_code}); check its form."}
-    with suppress(ValueError):
+    response: dict[str, Any] = {}
+    with suppress(ValueError):  # a response counts even if the process did not end in time
         response = json.loads(done.stdout)
     if "error" in response:
-        raise ServiceFailed(response["error"])
-    return response["service"]
+        raise ServiceFailed(response["error"], **response["details"])
+    if response:
+        return response
+    if done.timed_out:
+        raise ServiceTimeout(f"The service did not answer within {DEADLINE} seconds.")
+    raise ServiceFailed(f"Apprise cannot use this URL (exit code {done.exit_code}); check its form.")

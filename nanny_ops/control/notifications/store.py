@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any
 
-from sqlalchemy import delete, exists, insert, select, update
+from sqlalchemy import delete, exists, func, insert, select, update
 
 from nanny_ops.control.db.database import Tx, oldest
 from nanny_ops.control.db.tables.core import events, operations
@@ -14,13 +14,14 @@ from nanny_ops.control.db.tables.notification import notification_failures as fa
 from nanny_ops.control.db.tables.notification import notification_targets as targets
 from nanny_ops.control.db.tables.proxmox import reporters
 from nanny_ops.control.db.transaction import total_of
+from nanny_ops.control.notifications import answers as mail_answers
 from nanny_ops.protocol.notification import HEARTBEAT
 from nanny_ops.protocol.text.clock import EPOCH
 
 _UNREAD = exists().where(events.c.subject == "fleet:" + targets.c.team_id, events.c.seq > targets.c.last_seq)
 _QUEUED = exists().where(deliveries.c.target_id == targets.c.id, deliveries.c.status == "pending")
 _GETS_MESSAGES = targets.c.enabled & (targets.c.type != HEARTBEAT)
-_WORK = select(targets.c.id, targets.c.not_before).where(_GETS_MESSAGES, _UNREAD | _QUEUED).add_columns(_UNREAD)
+_WORK = select(targets.c.id).where(_GETS_MESSAGES, _UNREAD | _QUEUED).add_columns(_UNREAD)
 _RUN_ENDS = ("rollout.ended", "rollout.halted", "maintenance.ended", "maintenance.halted", "schedule.closed")
 _RUN_HAS_ENDED = _UNREAD.where(events.c.kind.in_(_RUN_ENDS))
 
@@ -46,6 +47,10 @@ class Target:
     last_error: str = ""
     #: Whether it may leave an event to the report of a run; false for a target that was added before 0.7.0.
     awaits_report: bool = False
+    refused: list[str] = field(default_factory=list)
+    retry_at: datetime | None = None
+    #: Whether its next attempt is a probe; see ``retry``.
+    probes: bool = False
 
 
 @dataclass(frozen=True)
@@ -60,6 +65,10 @@ class Delivery:
     created_at: datetime
     sent_at: datetime | None
     message: dict[str, Any]
+    #: The SMTP status of each recipient.
+    answers: dict[str, int]
+    #: Set once it has failed for a reason of its own; later messages then pass it.
+    deferred_until: datetime | None
 
 
 def add(tx: Tx, target: Target) -> None:
@@ -90,9 +99,9 @@ def remove(tx: Tx, target_id: str) -> None:
     tx.connection.execute(delete(targets).filter_by(id=target_id))
 
 
-def with_work(tx: Tx) -> list[tuple[str, datetime, bool]]:
-    """Return targets with unread events or a queue: id, earliest time to send, and whether events are unread."""
-    return [(key, not_before, unread) for key, not_before, unread in tx.connection.execute(_WORK)]
+def with_work(tx: Tx) -> list[tuple[str, bool]]:
+    """Return targets with unread events or a queue: id, and whether events are unread."""
+    return [(key, unread) for key, unread in tx.connection.execute(_WORK)]
 
 
 def due_heartbeats(tx: Tx, now: datetime, latest: datetime) -> list[str]:
@@ -104,8 +113,8 @@ def due_heartbeats(tx: Tx, now: datetime, latest: datetime) -> list[str]:
 
 def has_unsent(tx: Tx, target: Target, before: datetime) -> bool:
     """Return whether a message from before an instant is pending, or has failed and none was sent since."""
-    lost = (deliveries.c.status == "failed") & (deliveries.c.created_at > (target.last_sent_at or EPOCH))
-    unsent = (deliveries.c.status == "pending") | lost
+    given_up = (deliveries.c.status == "failed") & (deliveries.c.created_at > (target.last_sent_at or EPOCH))
+    unsent = (deliveries.c.status == "pending") | given_up
     query = select(exists().where(deliveries.c.target_id == target.id, deliveries.c.created_at < before, unsent))
     return bool(tx.connection.execute(query).scalar())
 
@@ -122,6 +131,30 @@ def pending(tx: Tx, target_id: str, limit: int) -> list[Delivery]:
     return [Delivery(*row) for row in tx.connection.execute(query.limit(limit))]
 
 
+def due(
+    tx: Tx, target_id: str, later: tuple[datetime, datetime], limit: int, *, least_tried: bool = False
+) -> list[Delivery]:
+    """Return the head of a queue without the messages that are deferred into ``later``; other deferred ones go last."""
+    until = deliveries.c.deferred_until
+    query = select(deliveries).filter_by(target_id=target_id, status="pending")
+    query = query.where(until.is_(None) | (until <= later[0]) | (until > later[1]))
+    order = deliveries.c.attempts if least_tried else until.is_not(None)
+    return [Delivery(*row) for row in tx.connection.execute(query.order_by(order, deliveries.c.seq).limit(limit))]
+
+
+def waiting(tx: Tx, target_id: str) -> list[tuple[bool, datetime | None]]:
+    """Return the different states in a queue: whether a message was tried, and until when it is deferred."""
+    query = select(deliveries.c.attempts > 0, deliveries.c.deferred_until).distinct()
+    query = query.where(deliveries.c.target_id == target_id, deliveries.c.status == "pending")
+    return [(was_tried, until) for was_tried, until in tx.connection.execute(query)]
+
+
+def defer_tried(tx: Tx, target_id: str, until: datetime) -> None:
+    """Defer the pending messages that have failed, and are not deferred yet."""
+    queued = update(deliveries).filter_by(target_id=target_id, status="pending", deferred_until=None)
+    tx.connection.execute(queued.where(deliveries.c.attempts > 0).values(deferred_until=until))
+
+
 def record_attempt(tx: Tx, attempted: Sequence[Delivery], **values: Any) -> None:
     """Count an attempt and store its outcome."""
     chosen = deliveries.c.seq.in_([delivery.seq for delivery in attempted])
@@ -129,15 +162,27 @@ def record_attempt(tx: Tx, attempted: Sequence[Delivery], **values: Any) -> None
 
 
 def give_up(tx: Tx, target_id: str, before: datetime, error: str) -> None:
-    """Mark the messages as failed that were queued before an instant."""
+    """Mark the messages as failed that were queued before an instant; ``error`` is for those that have none."""
     old = update(deliveries).filter_by(target_id=target_id, status="pending").where(deliveries.c.created_at < before)
-    tx.connection.execute(old.values(status="failed", error=error))
+    tx.connection.execute(old.values(status="failed", error=func.coalesce(func.nullif(deliveries.c.error, ""), error)))
 
 
 def requeue(tx: Tx, target_id: str, now: datetime) -> None:
-    """Queue the failed messages again."""
-    failed = update(deliveries).filter_by(target_id=target_id, status="failed")
-    tx.connection.execute(failed.values(status="pending", attempts=0, created_at=now))
+    """Make the failed and the deferred messages due, for the recipients that do not have them."""
+    is_deferred = (deliveries.c.status == "pending") & deliveries.c.deferred_until.is_not(None)
+    query = select(deliveries.c.seq, deliveries.c.answers).filter_by(target_id=target_id)
+    for seq, answers in tx.connection.execute(query.where((deliveries.c.status == "failed") | is_deferred)).all():
+        kept = {address: answers[address] for address in mail_answers.accepted(answers)}
+        values = {"status": "pending", "attempts": 0, "created_at": now, "deferred_until": None, "answers": kept}
+        tx.connection.execute(update(deliveries).filter_by(seq=seq).values(values))
+
+
+def lost(tx: Tx, target_id: str, since: datetime) -> list[tuple[str, str]]:
+    """Return title and error of the messages since an instant that were given up and reached nobody, newest first."""
+    query = select(deliveries.c.message["title"].as_string(), deliveries.c.error).order_by(deliveries.c.seq.desc())
+    query = query.where(deliveries.c.target_id == target_id, deliveries.c.status == "failed")
+    query = query.where(deliveries.c.sent_at.is_(None), deliveries.c.created_at > since)
+    return [(title, error) for title, error in tx.connection.execute(query)]
 
 
 def page(tx: Tx, target_id: str, limit: int, offset: int, status: str | None = None) -> tuple[list[Delivery], int]:

@@ -5,6 +5,7 @@ import json
 import re
 import shlex
 import uuid
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -129,6 +130,7 @@ def to_response(tx: Tx, target: Target) -> NotificationTarget:
         last_error=target.last_error,
         recipients=account.recipients.split(", ") if (account := account_of(tx, target)) else [],
         advice=_advice(tx, target),
+        refused=target.refused,
     )
 
 
@@ -139,10 +141,11 @@ def account_of(tx: Tx, target: Target) -> MailAccount | None:
     return None
 
 
-def record_test(tx: Tx, target_id: str, error: str, now: datetime) -> None:
+def record_test(tx: Tx, target_id: str, error: str, now: datetime, refused: Sequence[str] = ()) -> None:
     """Store the result of a test, so that lists show whether a target works."""
     if (target := notification_store.get(tx, target_id)) is not None:
-        notification_store.change(tx, target, last_error=error, last_sent_at=target.last_sent_at if error else now)
+        last_sent_at = target.last_sent_at if error else now
+        notification_store.change(tx, target, last_error=error, refused=list(refused), last_sent_at=last_sent_at)
 
 
 def _after_key_change(target: Target) -> str:
@@ -178,7 +181,9 @@ def _apply(
     values: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
     if request.enabled and not target.enabled:
         values["last_seq"] = event_store.last_seq(tx)
-    target = notification_store.change(tx, target, not_before=target.not_before if target.claim else EPOCH, **values)
+    if not target.claim:
+        values |= {"not_before": EPOCH, "retry_at": None, "probes": False}
+    target = notification_store.change(tx, target, **values) if values else target
     generated = None
     if endpoint or request.secret:
         target, generated = _set_endpoint(tx, target, endpoint or endpoint_of(tx, target), request.secret or "")

@@ -5,10 +5,11 @@ not: they hand out the credentials of a cloud machine. A URL may contain a secre
 """
 
 import asyncio
+import errno
 import ipaddress
 import socket
 import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import aclosing, asynccontextmanager, suppress
 from dataclasses import dataclass, replace
 from typing import IO
@@ -190,6 +191,7 @@ async def post(url: str, body: bytes, headers: Mapping[str, str], *, network: Ne
     """Send a body, without following redirects.
 
     Raises ValidationFailed, ServiceTimeout, and ServiceFailed with the details ``status`` and ``retry_after``.
+    The detail ``unreachable`` is true if no connection was made.
     """
     target = httpx.URL(check_url(url))
     async with (
@@ -215,14 +217,36 @@ async def _client(host: str, network: Network) -> AsyncIterator[httpx.AsyncClien
     try:
         async with asyncio.timeout(network.deadline), client:
             yield client
-    except (TimeoutError, httpx.TimeoutException):
-        raise ServiceTimeout(f"{host} did not answer in time; check the URL and the firewall.") from None
+    except (TimeoutError, httpx.TimeoutException) as error:
+        text = f"{host} did not answer in time; check the URL and the firewall."
+        raise ServiceTimeout(text, unreachable=isinstance(error, httpx.ConnectTimeout)) from None
     except (socket.gaierror, UnicodeError):
-        raise ServiceFailed(f"The name {host} cannot be resolved; check the URL.") from None
+        raise ServiceFailed(f"The name {host} cannot be resolved; check the URL.", unreachable=True) from None
     except (httpx.HTTPError, httpx.InvalidURL, ssl.SSLError, ValueError) as error:
-        if "CERTIFICATE_VERIFY_FAILED" in str(error):
-            raise ServiceFailed(f"The certificate of {host} is not trusted; check its name, date and CA.") from None
-        raise ServiceFailed(f"{host} cannot be reached ({type(error).__name__}); check the URL.") from None
+        raise ServiceFailed(_explain(error, host), unreachable=isinstance(error, httpx.ConnectError)) from None
+
+
+def _explain(error: BaseException, host: str) -> str:
+    """Return why a request has failed; httpx has one class for all failures to connect, and keeps their causes."""
+    causes = list(_causes(error))
+    if "CERTIFICATE_VERIFY_FAILED" in str(error):
+        return f"The certificate of {host} is not trusted; check its name, date and CA."
+    if any(isinstance(cause, ConnectionRefusedError) for cause in causes):
+        return f"{host} refused the connection; check the port, and that the service is running."
+    if any(isinstance(cause, OSError) and cause.errno in {errno.EHOSTUNREACH, errno.ENETUNREACH} for cause in causes):
+        return f"There is no route to {host}; check the address and the firewall."
+    if isinstance(error, httpx.ConnectError) and any(isinstance(cause, ssl.SSLError) for cause in causes):
+        return f"The TLS handshake with {host} failed; check the port, or use http:// if it serves plain HTTP."
+    if isinstance(error, httpx.RemoteProtocolError | httpx.ReadError):
+        return f"{host} gave no complete HTTP response; check the port, or use https:// if it serves HTTPS."
+    return f"{host} cannot be reached ({type(error).__name__}); check the URL."
+
+
+def _causes(error: BaseException) -> Iterator[BaseException]:
+    yield error
+    inner = error.exceptions if isinstance(error, BaseExceptionGroup) else [error.__cause__ or error.__context__]
+    for cause in filter(None, inner):
+        yield from _causes(cause)
 
 
 async def _send(

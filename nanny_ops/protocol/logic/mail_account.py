@@ -2,7 +2,7 @@
 
 import ipaddress
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
 from nanny_ops.errors import ValidationFailed
@@ -48,7 +48,10 @@ def url_of(request: NotificationRequest | NotificationChange) -> str:
 
 
 def from_url(url: str) -> MailAccount | None:
-    """Return the account of a URL that :meth:`MailAccount.to_url` has written; None for any other URL."""
+    """Return the account of a URL that :meth:`MailAccount.to_url` has written; None for any other URL.
+
+    A sender that is the default is left empty, so that it follows a change of the user or the recipients.
+    """
     try:
         parts = urlsplit(url)
         query = dict(parse_qsl(parts.query))
@@ -60,7 +63,7 @@ def from_url(url: str) -> MailAccount | None:
             sender=query["from"],
             security={mode: name for name, (mode, _) in SECURITY.items()}[query["mode"]],
         )
-        return account if account.to_url() == url else None
+        return next((one for one in (replace(account, sender=""), account) if one.to_url() == url), None)
     except (KeyError, ValueError, ValidationFailed):
         return None
 

@@ -111,12 +111,13 @@ class Plane:
         """Let the quick sweeps run within their real interval, since something has changed."""
         self._hurried.set()
 
-    async def send(self, endpoint: Endpoint, message: Message, now: datetime) -> None:
-        del endpoint, now
+    async def send(self, endpoint: Endpoint, message: Message, now: datetime, settled: object = None) -> dict[str, int]:
+        del endpoint, now, settled
         self.mails.append(message)
         if message.type == "digest":
             self.reported_at = self.stage.seconds()
         self.stage.tell(f"MAIL ({message.severity}) {message.title}\n" + message.body.replace("\n\n", "\n"))
+        return {}
 
     def _enroll(self, tx: Tx) -> None:
         now = self.stage.plane_time()

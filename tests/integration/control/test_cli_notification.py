@@ -68,6 +68,29 @@ def test_a_mail_address_needs_no_url(command: Command) -> None:
     assert "add --mail" in str(command("change", "mail", "--server", "localhost").exception)
 
 
+def test_a_refused_recipient_is_named_and_the_other_gets_each_mail_once(
+    plane: Server, api: httpx.Client, command: Command
+) -> None:
+    good, bad = "ops@example.com", "gone@example.com"
+    with serve_mail() as mailbox:
+        mailbox.refusals[bad] = "550 5.1.1 User unknown"
+        command("add", "mail", "--mail", f"{good},{bad}", "--server", f"127.0.0.1:{mailbox.port}", "--rule", "all")
+        assert f"refused {bad} (status 550). It accepted the message for {good}" in str(
+            command("test", "mail").exception
+        )
+        hold(api, "apache2")
+        until(lambda: bad in command("log", "mail").output)
+        plane.kill()
+        plane.start()
+        hold(api, "exim4")
+        until(lambda: command("log", "mail").output.count(bad) == 2)
+    titles = ["Test notification", "apache2: hold added", "exim4: hold added"]
+    assert mailbox.subjects(good) == [f"[nanny-ops] {title}" for title in titles]
+    assert all(bad in text for text in mailbox.texts)
+    assert all(f"refused {bad}" in " ".join(command(*words).output.split()) for words in (["list"], ["log", "mail"]))
+    assert api.get(f"{PATH}/mail").json()["refused"] == [bad]
+
+
 def test_a_signed_webhook_survives_a_kill(plane: Server, api: httpx.Client, command: Command) -> None:
     with serve_hook() as hook:
         secret = json.loads(command("add", "hook", "--rule", "all", "--json", stdin=f"{hook.url}/hunter2").output)[

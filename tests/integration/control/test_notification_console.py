@@ -14,7 +14,7 @@ from nanny_ops.control.app import open_database
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.text.clock import now
-from tests.fakes.receiver import Mailbox, serve_mail
+from tests.fakes.receiver import Mailbox, serve_hook, serve_mail
 from tests.integration.control.conftest import Server, make_server, sign_in
 from tests.support.console import PHONE, SCREENSHOTS, OpenConsole, check_page, fits
 from tests.support.tiers import is_full
@@ -125,3 +125,30 @@ def test_mail_target_added_in_the_console_receives_the_report(
     page.get_by_text("Removed mail.").wait_for()
     (question,) = questions
     assert "The notification mail to ops@example.com is deleted" in question
+
+
+def test_the_forms_send_a_test_and_show_its_result(server: Server, open_console: OpenConsole) -> None:
+    page = open_console(server.url, "admin@example.com")
+    with serve_hook() as hook, serve_mail() as mailbox:
+        page.goto("/console/notifications/new?by=url")
+        page.get_by_label("URL", exact=True).fill(hook.url)
+        page.get_by_label("Name", exact=True).fill("hook")
+        page.get_by_label("Team", exact=True).select_option(label="default")
+        page.get_by_role("button", name="Add and send a test").click()
+        page.get_by_text("Sent a test message to hook.").wait_for()
+        expect(page.locator("pre")).to_contain_text("whsec_")
+        assert [message["type"] for message in hook.accepted] == ["test"]
+
+        mailbox.refusals["gone@example.com"] = "550 5.1.1 User unknown"
+        page.goto("/console/notifications/new")
+        page.get_by_label("Send to").fill("gone@example.com, ops@example.com")
+        page.get_by_label("Mail server").fill(f"127.0.0.1:{mailbox.port}")
+        page.get_by_label("Team", exact=True).select_option(label="default")
+        page.get_by_role("button", name="Add and send a test").click(timeout=60_000)
+        expect(page.locator("main")).to_contain_text("refused gone@example.com (status 550)", timeout=60_000)
+        expect(page.locator("main")).not_to_contain_text("not delivered")
+        page.get_by_label("Send to").fill("ops@example.com")
+        page.on("dialog", lambda dialog: dialog.accept())
+        page.get_by_role("button", name="Save").click(timeout=60_000)
+        page.get_by_text("Saved mail. Sent a test message to ops@example.com.").wait_for()
+    assert [mail["From"].addresses[0].addr_spec for mail in mailbox.mails] == ["gone@example.com", "ops@example.com"]

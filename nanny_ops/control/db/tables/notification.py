@@ -18,7 +18,8 @@ from sqlalchemy import (
 from nanny_ops.control.db.columns import Id, Instant, Sequence, metadata, team
 
 #: ``sealed`` has the URL and the secret, ``last_seq`` the last event that was read. Nothing is sent before
-#: ``not_before``: the end of the lease while ``claim`` is set, else of a pause.
+#: ``not_before``: the end of the lease while ``claim`` is set, else of a pause. Messages that were tried before also
+#: wait for ``retry_at``. ``refused`` has the addresses that the last attempt did not reach.
 notification_targets = Table(
     "notification_targets",
     metadata,
@@ -38,6 +39,9 @@ notification_targets = Table(
     Column("last_sent_at", Instant),
     Column("last_error", Text, nullable=False),
     Column("awaits_report", Boolean, nullable=False, server_default=false()),
+    Column("refused", JSON, nullable=False, server_default="[]"),
+    Column("retry_at", Instant),
+    Column("probes", Boolean, nullable=False, server_default=false()),
     UniqueConstraint("team_id", "name"),
 )
 
@@ -52,6 +56,8 @@ notification_deliveries = Table(
     Column("created_at", Instant, nullable=False, index=True),
     Column("sent_at", Instant),
     Column("message", JSON, nullable=False),
+    Column("answers", JSON, nullable=False, server_default="{}"),
+    Column("deferred_until", Instant),
     Index("ix_notification_deliveries_target_id_status_seq", "target_id", "status", "seq"),
 )
 

@@ -12,14 +12,20 @@ from nanny_ops.control.notifications.target import account_of
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.notification import HEARTBEAT
 from nanny_ops.protocol.text import printed_command
+from nanny_ops.protocol.text.plural import counted
 
 PAGE = "/console/notifications"
+#: How long after it was queued a lost message is a problem; it may have been retried for a day.
+LOST_FOR = timedelta(days=3)
 
 
 def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
     """Yield the problems of a team's notifications."""
     targets = [target for target in notification_store.of_teams(tx, [team_id]) if target.type != HEARTBEAT]
     yield from (_undelivered(tx, target, now) for target in targets if target.enabled and target.last_error)
+    for target in targets:
+        if target.enabled and not target.last_error:
+            yield from _lost(tx, target, now)
     for failing in heartbeat.failing(tx, [team_id], now):
         yield Problem(
             code="heartbeat_fails",
@@ -46,11 +52,12 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
 def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
     name = printed_command.quote(target.name)
     verb = "retry" if notification_store.has_unsent(tx, target, now) else "test"
+    failure = f"does not reach {', '.join(target.refused)}" if target.refused else "cannot deliver its messages"
     return Problem(
         code="destination_fails",
         subject=target.id,
         tone="bad",
-        title=f"Notification {target.name} cannot deliver its messages",
+        title=f"Notification {target.name} {failure}",
         cause=target.last_error,
         advice=f"To correct it, run 'nanny-ops notification change {name} {_options(tx, target)}'. "
         f"Then run 'nanny-ops notification {verb} {name}'.",
@@ -59,13 +66,29 @@ def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
     )
 
 
+def _lost(tx: Tx, target: Target, now: datetime) -> Iterator[Problem]:
+    """Yield the messages that a working target has not got. Unlike a failing target, it can hear of that itself."""
+    if lost := notification_store.lost(tx, target.id, now - LOST_FOR):
+        name, (title, error) = printed_command.quote(target.name), lost[0]
+        yield Problem(
+            code="messages_lost",
+            subject=f"{target.id}/messages",
+            tone="warn",
+            title=f"Notification {target.name} did not deliver {counted(len(lost), 'message')}",
+            cause=f'The last one was "{title}". {error}',
+            advice=f"To send them again, run 'nanny-ops notification retry {name}'.",
+            path=f"{PAGE}/{target.id}",
+        )
+
+
 def _options(tx: Tx, target: Target) -> str:
     """Return the options that set a target's address again, and ask for its secret."""
     account = account_of(tx, target)
     if account is None:
         return "--url-file -"
     words = ["--mail", account.recipients.replace(" ", ""), "--server", account.server, "--security", account.security]
-    words += ["--from", account.sender]
+    if account.sender:
+        words += ["--from", account.sender]
     if account.user:  # some providers take an API key as the user
         words += ["--user", account.user if "@" in account.user else "USER"]
     return printed_command.join(words)

@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
 from nanny_ops.control.findings import tracking
-from nanny_ops.control.notifications import digest, message, outbox
+from nanny_ops.control.notifications import digest, message, outbox, retry
 from nanny_ops.control.orders import parent
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.protocol.patch_report import PatchReport, Protection
@@ -169,7 +169,7 @@ def test_a_mailbox_gets_the_report_by_itself_and_in_place_of_the_halt(site: Site
     refusal, report = watch(site, night, HOUR + 300)
     assert (refusal["title"], report["type"]) == ("web1 on pve1: update refused", "digest")
     now = parse_stamp(report["timestamp"])
-    assert len(site.database.write_now(lambda tx: outbox.claim(tx, site.target_id, now))[1]) == 1
+    assert len(site.database.write_now(lambda tx: retry.claim(tx, site.target_id, now))[1]) == 1
 
 
 def test_a_mailbox_that_reads_a_backlog_gets_no_message_beside_the_report_on_the_same_end(

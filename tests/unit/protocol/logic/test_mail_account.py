@@ -30,6 +30,12 @@ def test_only_this_machine_gets_mail_without_encryption_by_default(
     assert (plugin.smtp_host, plugin.port, plugin.secure_mode) == expected
 
 
+@pytest.mark.parametrize(("sender", "expected"), [("", "new@example.com"), ("pve@example.com", "pve@example.com")])
+def test_only_a_chosen_sender_outlasts_a_change_of_the_recipient(sender: str, expected: str) -> None:
+    stored = from_url(replace(ACCOUNT, sender=sender).to_url())
+    assert load(replace(stored, recipients="new@example.com").to_url()).from_addr[1] == expected
+
+
 def test_special_characters_need_no_encoding() -> None:
     account = replace(
         ACCOUNT, recipients="a+pve@example.com; b@example.org", user="me+x@example.com", password="p@ss: /?#&%41+w"

@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.kind import KIND
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
-from nanny_ops.control.notifications import event_text, outbox
+from nanny_ops.control.notifications import event_text, retry
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.texts import late_failure
 from nanny_ops.control.orders import parent
@@ -254,7 +254,7 @@ def test_new_failures_are_not_combined_with_other_queued_mails(fleet: ObservedFl
     fleet.sees("shop", failure(fleet, "shop", "own", "check"))
     assert len(fleet.mails()) == 2
     ((target_id, *_),) = fleet.database.read_now(notification_store.with_work)
-    _, due = fleet.database.write_now(lambda tx: outbox.claim(tx, target_id, fleet.now))
+    _, due = fleet.database.write_now(lambda tx: retry.claim(tx, target_id, fleet.now))
     assert [one.message["type"] for one in due] == ["regression.found"]
 
 
