@@ -38,7 +38,7 @@ argument_specs:
         description: SHA-256 in hex of the control plane's certificate, if it is self-signed.
       agent_policy:
         type: dict
-        description: The nodes' policy, with the keys in docs/permissions.md. An empty own_scripts makes it strict.
+        description: The nodes' policy, with the keys in docs/permissions.md. Custom scripts need own_scripts.
       agent_settings:
         type: dict
         description: Further settings of the agent, by the keys in docs/settings.md.

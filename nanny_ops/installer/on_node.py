@@ -31,7 +31,6 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
     """Create the container or upgrade in the one that exists, and join. Raises MachineError, SettingsError."""
     node = Node(host)
     node.demand_quorum()
-    wanted = replace(wanted, strict=wanted.strict or terminal.asks)
     vmid, planned, copy = container.find(node), None, ""
     if vmid is None:
         if not wanted.no_join and host.succeeds("test", "-e", IDENTITY):
@@ -135,9 +134,7 @@ def _with_level(wanted: Options, terminal: Terminal) -> Options:
 def _described(node: Node, planned: Plan, wanted: Options) -> dict[str, str]:
     joins = f"{', '.join(node.names)}: the agent, two API tokens, and the policy '{wanted.allow}'"
     downloads = "downloaded from the internet every 6 hours (--no-advisories: never)"
-    scripts = "any that an operator adds, as root (--strict: only those that come with the agent)"
-    if wanted.strict:
-        scripts = "only those that come with the agent ('nanny-agent allow' enables custom scripts)"
+    scripts = "only those that come with the agent ('nanny-agent allow' enables custom scripts)"
     asks = "registries and GitHub are queried for newer versions (--no-image-checks: never)"
     return {
         "Container": f"{planned.vmid} on {node.name}, unprivileged, up to {MEMORY} MiB, starts with the node",
@@ -193,7 +190,7 @@ def _belongs_elsewhere(host: Host, address: Address) -> bool:
 def _join(node: Node, invitation: Invitation, package: Package, wanted: Options, terminal: Terminal) -> None:
     terminal.say(f"Joining {', '.join(node.names)}.\n")
     given = ["--allow", wanted.allow] if wanted.allow else []
-    given += [option for option in (wanted.given("strict"), wanted.given("auditor_only")) if option]
+    given += ["--auditor-only"] if wanted.auditor_only else []
     # With that option an upgrade does not fail for unknown details, as of an agent that stays at its version.
     is_upgrade = not wanted.auditor_only and node.host.succeeds("test", "-e", IDENTITY)
     words = ["--cluster", "--yes", *given, *(["--auditor-only"] if is_upgrade else [])]

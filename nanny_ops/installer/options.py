@@ -145,7 +145,7 @@ def build_parser() -> argparse.ArgumentParser:
     add("--proxy", type=proxy, metavar="URL|none", help="HTTP proxy for advisories and for a container's updates.")
     add = parser.add_argument_group("on a node of Proxmox VE").add_argument
     add("--allow", type=level, metavar="|".join(LEVELS), help=f"What the nodes allow: {', '.join(LEVELS.values())}.")
-    add("--strict", action="store_true", help="New nodes run only shipped scripts; the default unless unattended.")
+    add("--strict", action="store_true", help="The default: new nodes run only shipped scripts.")
     add("--auditor-only", action="store_true", help="Not needed: the agents' own API tokens are always read-only.")
     add("--no-join", action="store_true", help="Only print the join command.")
     add("--here", action="store_true", help="Install on the node itself, without a container.")

@@ -20,7 +20,9 @@ from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
 
 #: What the machine's owner allows unless a test says otherwise.
-POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n'
+#: Most tests upload a script of their own.
+OWN_SCRIPTS = 'own_scripts = ["guests", "host"]\n'
+POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n' + OWN_SCRIPTS
 PROGRAM = Path(sys.executable).parent / "nanny-agent"
 #: Seconds: to register (the device flow is polled every five), to be linked, to end.
 REGISTER = STOP = TIME_LIMIT

@@ -16,7 +16,7 @@ from typing import Any
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.lab.pve.state.cluster import Ceph
-from tests.e2e.agent_process import keepers
+from tests.e2e.agent_process import OWN_SCRIPTS, keepers
 from tests.e2e.site import Post, Site
 
 SCRIPT = '#!/bin/sh\n# nanny-ops: dry-run\nexec lab-upgrade "$@"\n'
@@ -66,7 +66,7 @@ class MaintenanceSite(Site):
             (home / "bin" / name).write_text(f"#!/bin/sh\ncd {home}\n{HOLD if self.holds_jobs else ''}\n{body}\n")
             (home / "bin" / name).chmod(0o755)
         (home / "boot_id").write_text(f"{uuid.uuid4()}\n")
-        (home / "node.toml").write_text(POLICY)
+        (home / "node.toml").write_text(POLICY + OWN_SCRIPTS)
         path = f"{home}/bin:{agent.node.bin_dir}:{os.environ['PATH']}"
         agent.settings = {**agent.settings, "PATH": path, "NANNY_AGENT_POLICY_FILE": str(home / "node.toml")}
         agent.prefix = ("unshare", "--uts", "--mount", "sh", "-c", ISOLATE, "sh", agent.node.name, str(home))

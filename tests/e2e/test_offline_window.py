@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.text.clock import now, stamp
+from tests.e2e.agent_process import OWN_SCRIPTS
 from tests.e2e.site import Site
 from tests.support.waiting import until
 
@@ -18,7 +19,7 @@ LATER = {"PYTHONPATH": str(Path(__file__).parents[1] / "later_clock"), "CLOCK_AH
 
 def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) -> None:
     policy = tmp_path / "policy.toml"
-    policy.write_text("offline_windows = true\n")
+    policy.write_text("offline_windows = true\n" + OWN_SCRIPTS)
     settings = {"NANNY_AGENT_POLICY_FILE": str(policy), "NANNY_AGENT_PULL_INTERVAL": "5"}
     site = Site(lab, tmp_path / "site", lab.nodes[:1], agent_settings=settings)
     try:

@@ -13,7 +13,7 @@ import pytest
 from nanny_ops.machine.launch.job_store import FOLDER
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import now, stamp
-from tests.e2e.agent_process import keepers, processes_naming
+from tests.e2e.agent_process import OWN_SCRIPTS, keepers, processes_naming
 from tests.e2e.site import Post, Site
 from tests.support.waiting import until
 
@@ -221,7 +221,7 @@ def processes_running_job(post: Post, operation_id: str) -> list[int]:
 
 def test_apply_is_refused_when_the_node_policy_allows_only_dry_runs(site: Site, post: Post, tmp_path: Path) -> None:
     policy = tmp_path / "policy.toml"
-    policy.write_text('modes = ["dry-run"]\n')
+    policy.write_text('modes = ["dry-run"]\n' + OWN_SCRIPTS)
     script = site.upload(a_script("echo '[]'"))
     post.agent.stop()
     ordered = site.order(script_id=script)  # the control plane does not know of the new policy, and the agent judges

@@ -16,6 +16,7 @@ from nanny_ops.cli.operator.scripts import offline_key
 from nanny_ops.control.db.tables.core import script_signatures, scripts
 from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.protocol.operation import Outcome
+from tests.e2e.agent_process import OWN_SCRIPTS
 from tests.e2e.site import Post, Site
 from tests.integration.control.conftest import sign_in
 from tests.support.processes import TIME_LIMIT
@@ -146,7 +147,7 @@ def test_threshold_of_two_requires_a_second_signature(
     key, file = offline
     own = json.loads(trusted(post).read_text())[0]
     policy, keys = tmp_path / "policy.toml", tmp_path / "trusted-keys"
-    policy.write_text("threshold = 2\n")
+    policy.write_text("threshold = 2\n" + OWN_SCRIPTS)
     keys.write_text(f"{own['public_key']} control-plane\n{key.public_key} offline the safe\n")
     restart(post, NANNY_AGENT_POLICY_FILE=str(policy), NANNY_AGENT_TRUSTED_KEYS_FILE=str(keys))
     script = a_script(site, "by two")
@@ -161,7 +162,7 @@ def test_offline_policy_does_not_accept_the_control_plane_signature(
     key, file = offline
     own = json.loads(trusted(post).read_text())[0]
     policy, keys = tmp_path / "policy.toml", tmp_path / "trusted-keys"
-    policy.write_text('signatures = "offline"\n')
+    policy.write_text('signatures = "offline"\n' + OWN_SCRIPTS)
     keys.write_text(f"{own['public_key']} control-plane\n{key.public_key}\n")
     restart(post, NANNY_AGENT_POLICY_FILE=str(policy), NANNY_AGENT_TRUSTED_KEYS_FILE=str(keys))
     script = a_script(site, "by the safe")

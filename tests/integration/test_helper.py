@@ -70,7 +70,7 @@ class Helper:
         )
 
     def policy(self, text: str) -> None:
-        self.write("policy.toml", text)
+        self.write("policy.toml", f'own_scripts = ["guests", "host"]\n{text}')
 
     def write(self, name: str, text: str) -> None:
         (self.folder / name).write_text(text)

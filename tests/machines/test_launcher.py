@@ -99,7 +99,7 @@ class OverTheSocket(OnMachine):
     def __init__(self, node: AgentNode) -> None:
         super().__init__(node)
         node.write("/etc/nanny-ops/trusted-keys", f"{PUBLIC}\n")
-        node.write("/etc/nanny-ops/policy.toml", "")
+        node.write("/etc/nanny-ops/policy.toml", 'own_scripts = ["guests", "host"]')
 
     def end_caller(self) -> None:
         """Kill the helper's main process; the next verb has systemd start another one."""

@@ -38,7 +38,7 @@ set -e
 apt-get install --yes /root/agent.deb
 echo '[]'
 """
-POLICY = 'modes = ["dry-run", "apply"]\ntargets = ["host"]\n'
+POLICY = 'modes = ["dry-run", "apply"]\ntargets = ["host"]\nown_scripts = ["host"]\n'
 
 
 @pytest.fixture(scope="module")

@@ -106,7 +106,7 @@ def test_the_role_installs_keeps_and_purges_an_agent(site: Site, tmp_path: Path)
     """Each step begins with what the one before has left."""
     check_mode_reports_changes_without_making_them(site)
     no_secret_is_left_on_the_controller_or_in_the_agent_identity(site)
-    a_play_without_own_scripts_keeps_a_machine_strict(site)
+    a_play_without_own_scripts_makes_a_machine_strict(site)
     check_mode_reports_a_stopped_or_removed_agent(site)
     rollout_reverts_an_agent_version_that_never_reports(site, tmp_path)
     agent_role_rejects_invalid_variables_up_front(site, {"agent_package": ""}, "Give agent_url, and one of")
@@ -136,15 +136,15 @@ def no_secret_is_left_on_the_controller_or_in_the_agent_identity(site: Site) -> 
     assert token not in identity
 
 
-def a_play_without_own_scripts_keeps_a_machine_strict(site: Site) -> None:
-    site.machine.must("nanny-agent", "withdraw", "own-scripts", "--yes")
-    passed(site.role())
+def a_play_without_own_scripts_makes_a_machine_strict(site: Site) -> None:
     assert "The policy is strict" in site.machine.must("nanny-agent", "policy")
     site.machine.must("sh", "-c", "echo 'imagse = true' >>/etc/nanny-ops/policy.toml")
     passed(site.role())
     assert "The policy is strict" in site.machine.must("nanny-agent", "policy")
     passed(site.role(agent_policy=site.variables["agent_policy"] | {"own_scripts": ["guests"]}))
     assert 'own_scripts = ["guests"]' in site.machine.must("cat", "/etc/nanny-ops/policy.toml")
+    passed(site.role())
+    assert "The policy is strict" in site.machine.must("nanny-agent", "policy")
 
 
 def check_mode_reports_a_stopped_or_removed_agent(site: Site) -> None:

@@ -41,12 +41,12 @@ from tests.support.tree import ROOT
 pytestmark = pytest.mark.machine
 SETTINGS = 'url = "{url}"\nca_file = "/etc/nanny-ops/ca.pem"\npull_interval = 5\n'
 #: Everything is allowed, so that one key alone makes the difference.
-OPEN = f"""operations = {[*get_args(Kind), "release-upgrade"]}
+STRICT = f"""operations = {[*get_args(Kind), "release-upgrade"]}
 images = true
 rehearsals = true
 offline_windows = true
 """
-STRICT = f"{OPEN}own_scripts = []\n"
+OPEN = f'{STRICT}own_scripts = ["guests", "host"]\n'
 TARGETS = {"host": None, "guest": VMID}
 #: The markers of the orders that bring a script.
 SCRIPTS = {"script", "dry-run", "altered", "hook", "offline"}
@@ -200,12 +200,12 @@ def test_no_order_runs_content_of_its_own_under_the_strict_form(site: Site) -> N
     assert "systemctl reboot ended with exit code" in results["host.reboot"]["reason"]
 
 
-def test_without_the_key_the_same_orders_run_their_scripts(site: Site) -> None:
+def test_with_own_scripts_the_same_orders_run_their_scripts(site: Site) -> None:
     send(site, OPEN, "open", Orders.code)
     assert site.markers() == {"host": SCRIPTS, "guest": SCRIPTS - {"offline"}}
 
 
-def test_the_helper_refuses_by_itself_what_it_runs_without_the_key(site: Site) -> None:
+def test_the_helper_refuses_by_itself_what_it_runs_with_own_scripts(site: Site) -> None:
     plane = site.stand_in
     jobs = [job for vmid in TARGETS.values() for job in own_jobs(plane, "direct", vmid)]
     site.begin(STRICT, plane.port)
@@ -221,7 +221,7 @@ def test_the_helper_refuses_by_itself_what_it_runs_without_the_key(site: Site) -
 
 
 def test_the_helper_takes_no_release_on_the_control_planes_signature(site: Site) -> None:
-    """Without the key the signature counts, and only the package keeps the release out."""
+    """With own scripts the signature counts, and only the package keeps the release out."""
     signer, sha256 = site.stand_in.signer, "0" * 64
     signature = KeySignature(public_key=signer.public_key, signature=signer.sign(release_message("r", sha256)))
     verb = StageUpdate(

@@ -20,7 +20,7 @@ DAEMON, HELPER = "nanny-agent.service", "nanny-agent-helper.service"
 #: Waiting less for restarts is all that differs from the shipped units.
 DROP_INS = f"/etc/systemd/system/{DAEMON}.d"
 SETTINGS = 'url = "{url}"\nca_file = "/etc/nanny-ops/ca.pem"\nmetrics_interval = 5\npull_interval = 5\n'
-POLICY = f'targets = ["host", {VMID}]\n'
+POLICY = f'targets = ["host", {VMID}]\nown_scripts = ["guests", "host"]\n'
 #: Where scripts and packages of these tests leave their traces: kept over a restart of the machine.
 TRACES = "/var/tmp/traces"
 GATE = f"turns=0; until [ -e {TRACES}/gate ] || [ $turns -gt 900 ]; do sleep 0.1; turns=$((turns + 1)); done"

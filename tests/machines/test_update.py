@@ -29,7 +29,7 @@ OLD, NEW, BAD = "9.0.0", "9.0.1", "9.0.2"
 CRASH = "\n\nasync def run_until_signal(settings: object, world: object) -> None:\n    raise SystemExit(1)\n"
 #: Waiting less for restarts is all that differs from the shipped units.
 DROP_INS = "/etc/systemd/system/nanny-agent.service.d"
-POLICY = 'operations = ["patch", "update"]\n'
+POLICY = 'operations = ["patch", "update"]\nown_scripts = ["host"]\n'
 
 
 def broken(wheelhouse: Path, folder: Path) -> Path:

@@ -91,7 +91,7 @@ def _check(policy: Policy, path: str, now: datetime, options: argparse.Namespace
     named = path or "no file"
     if options.json:
         verdict = {"file": path, "allowed": not forbidden, "reason": forbidden}
-        print(json.dumps(verdict | {"strict": policy.own_scripts == frozenset()}, indent=2))
+        print(json.dumps(verdict | {"strict": not policy.own_scripts}, indent=2))
     else:
         print(f"{named}: {forbidden or 'allowed.'}", flush=True)
         print(describe_strictness(report(policy, path)), file=sys.stderr)
@@ -174,7 +174,7 @@ def _described(policy: Policy, path: str, dependencies: Dependencies) -> dict[st
     change = times.change(now) if changes and times is not None else None
     return {
         **{name: value for name, value in asdict(report(policy, path)).items() if name not in _OF_ACCESS},
-        "strict": policy.own_scripts == frozenset(),
+        "strict": not policy.own_scripts,
         "changes_allowed_now": changes and (times is None or times.allow(now)),
         "until": stamp(change) if change is not None else None,
     }

@@ -39,8 +39,6 @@ POLICY = """operations = ["patch", "reboot", "prune", "investigation", "restart"
 images = true
 updaters = true
 """
-#: With this line the nodes run only the scripts that nanny-ops ships.
-STRICT = "own_scripts = []\n"
 #: Timeout of each wait in seconds; it is enough for a machine that is busy with other work.
 TIMEOUT = 600
 #: Seconds between two looks of a wait, and seconds that the simulated patch or reboot of a node takes.
@@ -132,7 +130,7 @@ def control_plane(home: Path, port: int, settings: Mapping[str, str]) -> Iterato
 
 
 @contextlib.contextmanager
-def cluster(stage: Stage, lab: Lab, policy: str = POLICY + STRICT) -> Iterator[None]:
+def cluster(stage: Stage, lab: Lab, policy: str = POLICY) -> Iterator[None]:
     """Run a lab that is not ``whole``, and its agents; yield once all guests are reported. Raises MachineError."""
     cleanup.purge(cache_dir(dict(os.environ)))
     with lab:

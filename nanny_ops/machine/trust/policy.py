@@ -47,7 +47,7 @@ ANY_KEY, OFFLINE = "control-plane", "offline"
 MAX_SIGNERS = 16
 #: A failed redirection or a full disk leaves an empty file too. One with a comment is taken to be meant.
 EMPTY = (
-    "The policy file is empty, which allows all patches, and lets the control plane run any script as root. "
+    "The policy file is empty, which allows patches of the host and all guests. "
     'If that is meant, write operations = ["patch", "investigation"].'
 )
 
@@ -69,7 +69,7 @@ class Policy:
     read_only: frozenset[str] = frozenset()
     scripts: frozenset[str] | None = None
     #: Where scripts may run that did not come with the agent's package: in ``guests``, on the ``host``.
-    own_scripts: frozenset[str] | None = None
+    own_scripts: frozenset[str] = frozenset()
     commands: frozenset[str] | None = None
     #: Folders of applications, in any target, whose files investigations may read too.
     folders: frozenset[str] = frozenset()
@@ -107,13 +107,17 @@ class Policy:
         """Return whether a target may run other code than the scripts of the agent's package."""
         return allows_own_scripts(self.own_scripts, target)
 
-    def refuses(self, *, mode: str, target: str, sha256: str) -> str:
-        """Return the reason why a patch is forbidden; empty if it is allowed."""
+    def _refuses_any_patch(self, mode: str, target: str) -> str:
+        """Return why a patch is forbidden, whichever script it has."""
         if PATCH not in self.operations:
             return _no_operation(PATCH)
         if self.modes is not None and mode not in self.modes:
             return f"The local policy does not allow the mode {mode}."
-        if forbidden := self._refuses_target(target, changes=mode != "dry-run"):
+        return self._refuses_target(target, changes=mode != "dry-run")
+
+    def refuses(self, *, mode: str, target: str, sha256: str) -> str:
+        """Return the reason why a patch is forbidden; empty if it is allowed."""
+        if forbidden := self._refuses_any_patch(mode, target):
             return forbidden
         if not self.allows_own_scripts(target) and sha256 not in shipped.digests().values():
             return no_own_scripts("this script", target)
@@ -129,11 +133,10 @@ class Policy:
         if operation == ROLLBACK:
             return self.refuses_rollbacks() or self._refuses_target(target, changes=True)
         if operation == READINESS and operation not in self.operations:  # it is allowed where a dry run is
-            return replace(self, scripts=None, own_scripts=None).refuses(mode="dry-run", target=target, sha256="")
+            return self._refuses_any_patch("dry-run", target)
         if operation == UNPIN:  # a patch removes pins too, so this is allowed where a patch is
             operations = self.operations | {PATCH} if operation in self.operations else self.operations
-            as_patch = replace(self, operations=operations, scripts=None, own_scripts=None)
-            return as_patch.refuses(mode="apply", target=target, sha256="")
+            return replace(self, operations=operations)._refuses_any_patch("apply", target)
         if operation not in self.operations:
             return _no_operation(operation)
         if operation == RELEASE_UPGRADE and target == HOST:
@@ -184,8 +187,7 @@ class Policy:
 
     def _refuses_kernel_pin(self) -> str:
         """Return why the previous kernel may not be pinned; the rules are those of any downgrade of the host."""
-        as_patch = replace(self, scripts=None, own_scripts=None).refuses(mode="apply", target=HOST, sha256="")
-        return as_patch or refuses_downgrade(report(self, ""), HOST)
+        return self._refuses_any_patch("apply", HOST) or refuses_downgrade(report(self, ""), HOST)
 
     def refuses_command(self, name: str, target: str) -> str:
         """Return the reason why a command of the catalogue may not be read; empty when it may."""
@@ -252,8 +254,8 @@ def report(policy: Policy, path: str) -> PolicyReport:
         targets=_sorted(policy.targets),
         read_only=sorted(policy.read_only),
         scripts=_sorted(policy.scripts),
-        own_scripts=_sorted(policy.own_scripts),
-        shipped_scripts={} if policy.own_scripts is None else dict(shipped.digests()),
+        own_scripts=sorted(policy.own_scripts),
+        shipped_scripts=dict(shipped.digests()),
         commands=_sorted(policy.commands),
         folders=sorted(policy.folders),
         signatures=policy.signatures or ANY_KEY,

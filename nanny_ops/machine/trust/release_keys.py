@@ -8,7 +8,7 @@ from nanny_ops.machine.trust.trusted_keys import LOCAL, TrustedKey
 NO_KEY = (
     "The local policy allows no custom scripts on the host, so a release must be signed with a key that is not on the "
     f"control plane. List such a key in {LOCAL} on the node, and sign with 'nanny-ops release sign'; or upgrade the "
-    "agent on the node."
+    "agent on the node. To accept the control plane's key, run 'nanny-agent allow own-scripts-on-host' on the node."
 )
 
 

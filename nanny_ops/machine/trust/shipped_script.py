@@ -78,6 +78,6 @@ def needs_no_signature(policy: Policy, sha256: str, keys: Iterable[TrustedKey]) 
     The control plane cannot sign a version that it does not have, and its signature would add nothing to a script
     of this package. Where the owner asks for other signatures, these are still needed.
     """
-    if policy.own_scripts is None or policy.threshold > 1 or sha256 not in shipped.digests().values():
+    if policy.threshold > 1 or sha256 not in shipped.digests().values():
         return False
     return any(key.origin == "control-plane" for key in keys)

@@ -70,7 +70,10 @@ NO_KERNEL_TRIALS = "The local policy does not allow trial boots (kernel_trials =
 
 
 def allows_own_scripts(own_scripts: Collection[str] | None, target: str) -> bool:
-    """Return whether a policy with this key lets a target, ``host`` or a guest's number, run code of the operators."""
+    """Return whether a policy with this key lets a target, ``host`` or a guest's number, run code of the operators.
+
+    Only agents before 0.10.0 report None, for a policy without the key; they then run any script.
+    """
     return own_scripts is None or ("host" if target == "host" else GUESTS) in own_scripts
 
 
@@ -146,7 +149,7 @@ class PolicyReport:
     scripts: Words | None = None
     #: Where scripts and hooks may run that did not come with the agent: in ``guests``, on the ``host``.
     own_scripts: Words | None = None
-    #: With ``own_scripts``: the SHA-256 of each script that came with the agent, by its name.
+    #: The SHA-256 of each script that came with the agent, by its name.
     shipped_scripts: Annotated[dict[Short, Short], MaxLen(64)] = field(default_factory=dict)
     commands: Words | None = None
     #: Folders of applications whose files investigations may read too.

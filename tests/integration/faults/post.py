@@ -57,7 +57,7 @@ class Post:
         self.life = Life(self.kill, self.fate)
         policy = self.home.parent / "policy.toml"
         policy.parent.mkdir(parents=True, exist_ok=True)
-        policy.touch()  # an empty one allows every patch
+        policy.write_text('own_scripts = ["guests", "host"]\n')
         flags = {"url": URL, "state_dir": str(self.home), "policy_file": str(policy), **INTERVALS}
         settings = load(flags, {}, self.home / "no-agent.toml")
         dependencies = Dependencies(

@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.machine.interface.plan import HookScript, Plan
 from nanny_ops.machine.interface.verbs import RollbackJob
 from nanny_ops.machine.trust import shipped_script
+from nanny_ops.machine.trust.policy import report
 from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.agents.policy import no_command_probes
 from nanny_ops.protocol.probe import Probe
@@ -34,6 +35,17 @@ def test_a_signed_script_runs_only_where_the_owner_allows_it(tmp_path: Path, own
                 assert f"'nanny-agent allow {feature}'" in refused(authorizer, job)[1]
 
 
+@pytest.mark.parametrize("policy", [None, "", 'operations = ["patch"]', f'scripts = ["{JOB.sha256}"]'])
+def test_without_the_key_or_a_policy_only_shipped_scripts_run(tmp_path: Path, policy: str | None) -> None:
+    authorizer = make(tmp_path, None, TRUSTED)
+    if policy is not None:
+        authorizer.policy_file.write_text(policy)
+        authorizer.policy_file.chmod(0o600)
+    for vmid, feature in ((None, "own-scripts-on-host"), (101, "own-scripts")):
+        assert f"'nanny-agent allow {feature}'" in refused(authorizer, replace(JOB, vmid=vmid))[1]
+    assert report(authorizer.policy(), "").shipped_scripts == shipped.digests(), "a newer control plane orders these"
+
+
 def test_a_shipped_script_runs_without_a_signature_but_not_changed(tmp_path: Path) -> None:
     authorizer = make(tmp_path, STRICT, TRUSTED)
     assert authorizer.authorize(replace(APT, argv=["--exclude=a,b*"])).threshold == 0
@@ -49,7 +61,6 @@ def test_a_shipped_script_is_no_hook(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("policy", "keys"),
     [
-        ("", TRUSTED),
         (STRICT + 'signatures = "offline"', [*TRUSTED, KEYS[1]]),
         (STRICT + "threshold = 2", [*TRUSTED, KEYS[1]]),
         (STRICT, [KEYS[1]]),

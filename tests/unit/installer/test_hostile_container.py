@@ -131,21 +131,12 @@ def test_the_archives_package_joins_with_the_containers_data(site: Site) -> None
     assert list(site.folder.glob("nanny-join.*")) == []
 
 
-@pytest.mark.parametrize(
-    ("is_terminal", "options", "is_strict"),
-    [
-        (True, [], True),
-        (False, ["--yes", "--strict"], True),
-        (True, ["--yes"], False),
-        (False, ["--allow=node"], False),
-    ],
-)
-def test_the_nodes_are_strict_unless_the_call_is_unattended_and_has_only_released_options(
-    site: Site, monkeypatch: pytest.MonkeyPatch, is_terminal: bool, options: list[str], is_strict: bool
+@pytest.mark.parametrize("options", [["--yes"], ["--yes", "--strict"]])
+def test_an_unattended_installation_joins_in_the_same_way_with_and_without_strict(
+    site: Site, options: list[str]
 ) -> None:
-    monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: is_terminal, readline=lambda: "\n"))
     assert site.install(*options)[0] == 0
-    assert ("--strict" in site.joined) == is_strict
+    assert site.joined[8:13] == ["--cluster", "--yes", "--allow", "guests", TOKEN]
 
 
 def test_another_join_line_is_neither_run_nor_shown(site: Site) -> None:

@@ -10,9 +10,8 @@ from pathlib import Path
 from nanny_ops.cli.node.join import features, policy_file
 from nanny_ops.cli.node.join.step import Step, ask, read, write
 from nanny_ops.errors import MachineError, SettingsError
-from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.join import ALLOWANCES, Allowance
-from nanny_ops.protocol.agents.policy import PolicyFeature, has_chosen_scripts
+from nanny_ops.protocol.agents.policy import PolicyFeature
 from nanny_ops.protocol.text import text_file, toml_edit
 
 #: Restarts of services, and the removal of our snapshots, are part of a patch run.
@@ -55,18 +54,14 @@ def choose() -> Allowance:
     return answers[answer]
 
 
-def own_scripts_of(file: Path, *, strict: bool) -> frozenset[str] | None:
-    """Return the ``own_scripts`` that a node has after a join; ``strict`` counts only for a node without a policy."""
-    if not file.exists():
-        return frozenset() if strict else None
-    try:
-        return policy_file.load(file).own_scripts
-    except SettingsError:  # --allow replaces a faulty policy, which may have been meant to be strict
-        return frozenset() if strict or re.search("(?i)own.scripts", read(file)) else None
+def plan(
+    file: Path, allowance: Allowance | None, *, knows_own_scripts: bool = True, rehearsals: bool = False
+) -> Iterator[Step]:
+    """Yield the steps that write the policy, unless it is there; one that somebody has edited is kept beside it.
 
-
-def plan(file: Path, allowance: Allowance | None, *, strict: bool = False, rehearsals: bool = False) -> Iterator[Step]:
-    """Yield the steps that write the policy, unless it is there; one that somebody has edited is kept beside it."""
+    The new policy keeps the ``own_scripts`` of the old one. It always names the key, if the agent knows it, since
+    agents before 0.10.0 run any script without it.
+    """
     added: list[PolicyFeature] = ["rehearsals"] if rehearsals else []
     if allowance is None or (written_for(file) == allowance and _is_readable(file)):
         yield from plan_features(file, added, allow=True)
@@ -74,24 +69,18 @@ def plan(file: Path, allowance: Allowance | None, *, strict: bool = False, rehea
     if file.exists() and written_for(file) is None:
         copy = next(path for number in count(1) if not (path := Path(f"{file}.old{number}")).exists())
         yield Step(f"Copy the current policy to {copy}", partial(write, copy, read(file), 0o644))
-    text, places = policy_text(allowance), own_scripts_of(file, strict=strict)
-    if places is None and strict and _limits_scripts(file):  # the new policy has neither its hashes nor its signatures
-        places = frozenset()
-    if places is not None:
+    text, places = policy_text(allowance), policy_file.load(file).own_scripts if _is_readable(file) else frozenset()
+    if knows_own_scripts:
         text = toml_edit.with_value(text, "own_scripts", sorted(places))
     text = features.changed(text, added, allow=True)
     parts = [f"Write the policy {file}: {ALLOWANCES[allowance]}"]
-    if places == frozenset():
+    if knows_own_scripts and not places:
         parts.append("it is strict, so only the scripts that came with the agent run")
     if rehearsals:
         parts.append("it allows rehearsals")
     if lost := _lost_features(file, text):
         parts.append(f"it no longer allows {', '.join(lost)}")
     yield Step("; ".join(parts), partial(policy_file.replace, file, text))
-
-
-def _limits_scripts(file: Path) -> bool:
-    return _is_readable(file) and has_chosen_scripts(policy.report(policy_file.load(file), str(file)))
 
 
 def _is_readable(file: Path) -> bool:

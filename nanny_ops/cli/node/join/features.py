@@ -19,7 +19,7 @@ def allowed_by(rules: Policy) -> dict[PolicyFeature, bool]:
         "bind-snapshots": rules.bind_snapshots,
         "host-downgrades": rules.host_downgrades,
         "release-upgrades": OPERATION in rules.operations,
-        "own-scripts": rules.own_scripts is None or GUESTS in rules.own_scripts,
+        "own-scripts": GUESTS in rules.own_scripts,
         "own-scripts-on-host": rules.allows_own_scripts(HOST),
     }
 
@@ -34,7 +34,7 @@ def changed(text: str, features: Collection[str], *, allow: bool) -> str:
     if "release-upgrades" in missing:
         text = _with_list(text, "operations", rules.operations, rules.operations ^ {OPERATION})
     if (places := _places(rules, features, allow=allow)) is not None:
-        text = _with_list(text, "own_scripts", rules.own_scripts or frozenset(), places)
+        text = _with_list(text, "own_scripts", rules.own_scripts, places)
     if (folders := _folders(rules, features, allow=allow)) != rules.folders:
         text = toml_edit.with_value(text, "folders", sorted(folders))
     return text
@@ -55,15 +55,11 @@ def _folders(rules: Policy, features: Collection[str], *, allow: bool) -> frozen
 def _places(rules: Policy, features: Collection[str], *, allow: bool) -> frozenset[str] | None:
     """Return the new value of ``own_scripts``; None if the key is not to be written."""
     in_guests, on_host = "own-scripts" in features, "own-scripts-on-host" in features
-    present = frozenset({GUESTS, HOST}) if rules.own_scripts is None else rules.own_scripts
-    if not allow:
-        if in_guests:
-            return frozenset()  # root on the host is root in its guests
-        return present - {HOST} if on_host else None
-    if on_host:
-        return present | ({GUESTS, HOST} if in_guests else {HOST})
-    # Without the key, writing it would either withdraw the host, or record a consent to it that nobody has given.
-    return present | {GUESTS} if in_guests and rules.own_scripts is not None else None
+    if not (in_guests or on_host):
+        return None
+    if allow:
+        return rules.own_scripts | ({GUESTS} if in_guests else set()) | ({HOST} if on_host else set())
+    return frozenset() if in_guests else rules.own_scripts - {HOST}  # root on the host is root in its guests
 
 
 def _with_list(text: str, key: str, present: frozenset[str], wanted: frozenset[str]) -> str:

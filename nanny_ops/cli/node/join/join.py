@@ -38,7 +38,6 @@ from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents import join_script
 from nanny_ops.protocol.agents.join import Allowance, JoinProgress
 from nanny_ops.protocol.agents.join_script import SCRIPT_FILE, TOKEN_VARIABLE, Address
-from nanny_ops.protocol.agents.policy import describe_strictness, has_chosen_scripts
 from nanny_ops.protocol.pve.pve_access import COMMENT, ONLY_AUDITS, READER, WORKER
 
 READ_TOKEN = CREDENTIAL_STORE / f"{CREDENTIAL}pve-token"
@@ -80,8 +79,8 @@ def join(settings: Settings, dependencies: Dependencies, options: argparse.Names
     """Show what is missing, ask, make it, and wait for the first updates. Raises SettingsError, MachineError."""
     require_root()
     joining = Joining(settings, dependencies, options, read_cluster(settings))
-    answer, strict = joining.answer(), joining.is_strict()
-    steps, name = joining.plan(answer, strict=strict), joining.cluster.node if joining.cluster else os.uname().nodename
+    answer = joining.answer()
+    steps, name = joining.plan(answer), joining.cluster.node if joining.cluster else os.uname().nodename
     others = joining.cluster.others if joining.cluster else []
     system = f" (Proxmox VE {joining.cluster.release})" if joining.cluster else ""
     step.show(f"To join {settings.url}, {name}{system} will:" if steps else f"{name} needs no change.", steps)
@@ -94,8 +93,7 @@ def join(settings: Settings, dependencies: Dependencies, options: argparse.Names
     if (steps or (others and options.cluster)) and not options.yes and not step.is_confirmed():
         return FAILED
     step.make(steps, GO_ON)
-    joining.warn_unless_strict()
-    failed = joining.join_others(answer, strict=strict) if options.cluster else []
+    failed = joining.join_others(answer) if options.cluster else []
     joined = [name, *(member.name for member in others if options.cluster and member.name not in failed)]
     is_healthy = options.wait <= 0 or joining.wait(joined if joining.cluster else [])
     verb = "has" if len(joined) == 1 else "have"
@@ -135,19 +133,7 @@ class Joining:
             return None
         return given or self.options.answer or allowance.choose()
 
-    def is_strict(self) -> bool:
-        """Return whether nodes without a policy get the strict form: on request, as this node has it, or if it asks."""
-        if self.policy_file.exists():
-            return self.options.strict or allowance.own_scripts_of(self.policy_file, strict=False) == frozenset()
-        return self.options.strict or not (self.options.allow or self.options.answer)
-
-    def warn_unless_strict(self) -> None:
-        """Say so if the policy lets the control plane run any script, and its owner has not chosen that."""
-        reported = policy.report(policy_file.load(self.policy_file), str(self.policy_file))
-        if not has_chosen_scripts(reported):
-            print(describe_strictness(reported), flush=True)
-
-    def plan(self, answer: Allowance | None, *, strict: bool) -> list[Step]:
+    def plan(self, answer: Allowance | None) -> list[Step]:
         """Return the steps; the agent is started late, so that an earlier failure leaves it as it was."""
         known = control_plane.progress(self.settings, self.dependencies)
         steps: list[Step] = []
@@ -156,7 +142,7 @@ class Joining:
         elif self.options.package:
             steps += installation.plan_package(self.options.package)
         grants, retirement = self._access()
-        steps += [*grants, *self._policy(answer, strict=strict)]
+        steps += [*grants, *self._policy(answer)]
         steps += [] if known else [self._registration()]
         steps += self._settings()
         agent_id = agent_id_of(self.settings)
@@ -167,14 +153,15 @@ class Joining:
             steps += [Step("Wait until no job runs with a former token", installation.wait_for_jobs), *retirement]
         return steps
 
-    def _policy(self, answer: Allowance | None, *, strict: bool) -> Iterator[Step]:
+    def _policy(self, answer: Allowance | None) -> Iterator[Step]:
+        knows_key, rehearsals = True, self.options.rehearsals
         if self._keeps_version:
-            if self.options.rehearsals and (refusal := policy_file.refusal_by_agent("rehearsals = true")):
+            if rehearsals and (refusal := policy_file.refusal_by_agent("rehearsals = true")):
                 raise SettingsError(f"{refusal}\nUpgrade the installed agent first. Nothing was changed.")
-            if strict and policy_file.refusal_by_agent(allowance.STRICT):
-                print("That version does not know the strict form; upgrade the agent first.")
-                strict = False
-        return allowance.plan(self.policy_file, answer, strict=strict, rehearsals=self.options.rehearsals)
+            if policy_file.refusal_by_agent(allowance.STRICT):
+                knows_key = False
+                print("That version cannot be limited to the scripts that came with it; upgrade the agent.")
+        return allowance.plan(self.policy_file, answer, knows_own_scripts=knows_key, rehearsals=rehearsals)
 
     def _access(self) -> tuple[list[Step], list[Step]]:
         """Return the steps that give access, and those that remove former tokens once the agent has the new ones."""
@@ -239,7 +226,7 @@ class Joining:
         file = Path(self.options.config or os.environ.get(CONFIG_ENV) or DEFAULT_FILE)
         yield from installation.plan_settings(file, wanted)
 
-    def join_others(self, answer: Allowance | None, *, strict: bool) -> list[str]:
+    def join_others(self, answer: Allowance | None) -> list[str]:
         """Repeat this on the other nodes, and return those on which it has failed."""
         if self.cluster is None:
             return []
@@ -249,12 +236,13 @@ class Joining:
             words += ["--allow" if self.options.allow else "--answer", answer]
         if self.options.rehearsals:
             words.append("--rehearsals")
-        command, stdin = self._on_other_node(words, strict=strict)
+        command, stdin = self._on_other_node(words)
         return cluster.run_on(self.cluster.others, self.settings.pmxcfs_root, command, stdin)
 
-    def _on_other_node(self, words: list[str], *, strict: bool) -> tuple[str, bytes]:
+    def _on_other_node(self, words: list[str]) -> tuple[str, bytes]:
         """Return the shell command for another node, and its standard input, by which it gets the token."""
-        token, in_full = os.environ.get(TOKEN_VARIABLE, ""), [*words, "--strict"] if strict else words
+        # Without --strict, an agent before 0.10.0 writes a policy that allows any script.
+        token, in_full = os.environ.get(TOKEN_VARIABLE, ""), [*words, "--strict"]
         if self.options.script:  # with which it fetches and verifies the package of its own architecture
             receive = f"read -r {TOKEN_VARIABLE} && export {TOKEN_VARIABLE} && cat >{SCRIPT_FILE}"
             command = f"{receive} && {shlex.join(['sh', SCRIPT_FILE, *in_full])}"

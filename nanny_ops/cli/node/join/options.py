@@ -26,7 +26,7 @@ def add_options(command: argparse.ArgumentParser, name: str) -> None:
         return
     text = "What the node allows; replaces its policy. By default a policy is kept, and a node without one asks."
     command.add_argument("--allow", type=str.lower, choices=ALLOWANCES, help=text)
-    text = "A node that has no policy yet will run only the scripts that came with its agent."
+    text = "The default: a node that has no policy yet will run only the scripts that came with its agent."
     command.add_argument("--strict", action="store_true", help=text)
     command.add_argument("--rehearsals", action="store_true", help="Also do what 'nanny-agent allow rehearsals' does.")
     text = (

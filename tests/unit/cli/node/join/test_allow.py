@@ -4,7 +4,6 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -116,14 +115,15 @@ def test_an_entry_that_stands_twice_is_withdrawn() -> None:
     ("words", "places"),
     [
         (["withdraw", "own-scripts"], set()),
-        (["withdraw", "own-scripts-on-host"], {"guests"}),
-        (["allow", "own-scripts"], None),
-        (["allow", "own-scripts-on-host"], {"guests", "host"}),
-        (["allow", "images"], None),
+        (["withdraw", "own-scripts-on-host"], set()),
+        (["allow", "own-scripts"], {"guests"}),
+        (["allow", "own-scripts-on-host"], {"host"}),
+        (["allow", "own-scripts", "own-scripts-on-host"], {"guests", "host"}),
+        (["allow", "images"], set()),
     ],
 )
-def test_a_released_policy_is_narrowed_only_by_withdraw(
-    run: Run, file: Path, words: list[str], places: set[str] | None
+def test_a_policy_without_the_key_gets_only_the_places_that_are_allowed(
+    run: Run, file: Path, words: list[str], places: set[str]
 ) -> None:
     file.write_text(allowance.policy_text("guests"))
     assert run(*words, "--yes")[0] == 0
@@ -134,7 +134,7 @@ def test_a_node_without_a_policy_still_only_reports(run: Run, file: Path) -> Non
     assert "needs no change" in run("withdraw", "images")[1]
     assert not file.exists()
     assert "The policy is strict" in run("withdraw", "own-scripts", "--yes")[1]
-    assert policy.load(str(file)) == replace(policy.READING, own_scripts=frozenset())
+    assert policy.load(str(file)) == policy.READING
     assert "still allows no changes" in run("allow", "images", "--yes")[1]
 
 

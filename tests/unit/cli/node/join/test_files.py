@@ -70,28 +70,19 @@ def test_settings_are_changed_in_place(tmp_path: Path, text: str) -> None:
 
 
 @pytest.mark.parametrize("answer", [None, "guests", "node"])
-@pytest.mark.parametrize("strict", [False, True])
 @pytest.mark.parametrize("rules", [allowance.policy_text("guests"), "targets = [101]\n"], ids=["written", "edited"])
 @pytest.mark.parametrize("key", ["", "own_scripts = []\n", 'own_scripts = ["guests"]\n'])
 def test_another_join_neither_widens_nor_narrows_own_scripts(
-    tmp_path: Path, key: str, rules: str, strict: bool, answer: Allowance | None
+    tmp_path: Path, key: str, rules: str, answer: Allowance | None
 ) -> None:
     file = tmp_path / "policy.toml"
     file.write_text(rules + key)
     before = policy.load(str(file)).own_scripts
-    step.make(list(allowance.plan(file, answer, strict=strict)), "")
+    step.make(list(allowance.plan(file, answer)), "")
     assert policy.load(str(file)).own_scripts == before
 
 
-@pytest.mark.parametrize("limit", ["scripts = []\n", 'signatures = "offline"\n'])
-def test_a_strict_join_that_replaces_another_limit_on_scripts_writes_the_key(tmp_path: Path, limit: str) -> None:
-    file = tmp_path / "policy.toml"
-    file.write_text(limit)
-    step.make(list(allowance.plan(file, "guests", strict=True)), "")
-    assert policy.load(str(file)).own_scripts == frozenset()
-
-
-def test_a_faulty_policy_that_may_have_been_strict_is_replaced_by_a_strict_one(tmp_path: Path) -> None:
+def test_a_faulty_policy_is_replaced_by_a_strict_one(tmp_path: Path) -> None:
     file = tmp_path / "policy.toml"
     file.write_text(allowance.policy_text("guests") + "own_scripts = [\n")
     step.make(list(allowance.plan(file, "guests")), "")
@@ -105,20 +96,16 @@ def test_a_new_answer_names_the_features_that_it_ends(tmp_path: Path) -> None:
     assert [one.text.rpartition("; ")[2] for one in allowance.plan(file, "node")] == ["it no longer allows images"]
 
 
-@pytest.mark.parametrize(
-    ("words", "is_strict"),
-    [([], True), (["--strict", "--allow=guests"], True), (["--allow=guests"], False), (["--answer=guests"], False)],
-)
-def test_a_new_node_is_strict_unless_released_options_answer_for_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: list[str], is_strict: bool
+@pytest.mark.parametrize("words", [[], ["--strict", "--allow=guests"], ["--allow=guests"], ["--answer=guests"]])
+def test_a_new_node_is_strict_with_any_options(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: list[str]
 ) -> None:
     parser, file = argparse.ArgumentParser(), tmp_path / "policy.toml"
     add_options(parser, "join")
     monkeypatch.setattr(allowance, "choose", lambda: "guests")
     joining = Joining(Mock(policy_file=str(file)), Mock(), parser.parse_args(words), None)
-    step.make(list(joining._policy(joining.answer(), strict=joining.is_strict())), "")
-    assert file.read_text() == allowance.policy_text("guests") + ("own_scripts = []\n" if is_strict else "")
-    assert joining.is_strict() == is_strict, "further nodes of its cluster follow it"
+    step.make(list(joining._policy(joining.answer())), "")
+    assert file.read_text() == allowance.policy_text("guests") + "own_scripts = []\n"
 
 
 def test_an_agent_that_stays_at_an_older_version_gets_a_policy_that_it_reads(
@@ -128,6 +115,6 @@ def test_an_agent_that_stays_at_an_older_version_gets_a_policy_that_it_reads(
     monkeypatch.setattr(installation, "is_from_wheelhouse", lambda: True)
     monkeypatch.setattr(installation, "PROGRAM", Path("/bin/false"))
     joining = Joining(Mock(policy_file=str(file)), Mock(), Mock(package="agent.deb", rehearsals=False), None)
-    step.make(list(joining._policy("guests", strict=True)), "")
+    step.make(list(joining._policy("guests")), "")
     assert file.read_text() == allowance.policy_text("guests")
     assert "upgrade the agent" in capsys.readouterr().out

@@ -56,8 +56,8 @@ argument_specs:
           - The machine's policy, with the keys in C(docs/permissions.md).
           - If unset, the file is left unchanged; without a file, only read-only work is allowed. An empty dictionary
             allows all patches.
-          - "Give it C(own_scripts: []), so that only the scripts that came with the agent run; an agent before 0.4.0
-            does not start with that key. Without the key, a machine keeps the C(own_scripts) that it has."
+          - "Only the scripts that came with the agent run, unless C(own_scripts) has C(guests) or C(host). Without the
+            key, the role withdraws custom scripts that were allowed on the machine."
           - "C(folders: [/opt/app]) lets investigations read the files of an application; it too needs agent 0.4.0."
           - "C(kernel_trials: false) forbids trial boots of new kernels; an agent before 0.9.0 does not start with it."
         type: dict

@@ -23,11 +23,10 @@ agent_template: settings.toml.j2
 agent_former_policy: >-
   {{ {'own_scripts': []} if agent_unread_policy.rc | default(1) == 0
      else agent_present_policy.stdout | default('{}', true) | from_json }}
-# A play from before this key must not undo 'nanny-agent withdraw own-scripts'.
-agent_kept_policy: >-
-  {{ agent_former_policy | dict2items
-     | selectattr('key', 'eq', 'own_scripts') | rejectattr('value', 'none') | items2dict
-     if 'own_scripts' not in (agent_policy or {}) | map('lower') | map('replace', '-', '_') else {} }}
+# Agents before 0.10.0 run any script without the key, so it is written for each agent that knows it.
+agent_default_policy: >-
+  {{ {'own_scripts': []} if 'own_scripts' in agent_former_policy
+     and 'own_scripts' not in (agent_policy or {}) | map('lower') | map('replace', '-', '_') else {} }}
 agent_files:
   - path: /etc/nanny-ops/ca.pem
     content: "{{ agent_ca_certificate }}"
@@ -35,7 +34,7 @@ agent_files:
   - path: /etc/nanny-ops/policy.toml
     content: >-
       {{ lookup('ansible.builtin.template', agent_template,
-                template_vars={'settings': agent_kept_policy | combine(agent_policy or {})}) }}
+                template_vars={'settings': agent_default_policy | combine(agent_policy or {})}) }}
     wanted: "{{ agent_policy is not none }}"
   - path: /etc/nanny-ops/helper.toml
     content: >-
