@@ -240,7 +240,7 @@ async def _schedule_scans(ticker: Ticker, *, of_new: bool = False) -> None:
 
 
 async def _investigate_patches(ticker: Ticker) -> None:
-    if ticker.settings.investigation_after_patch == "on":
+    if ticker.settings.investigation_after_patch != "off":
         await _investigate(ticker, lambda tx: list(trigger.after_patches(tx, ticker.clock())))
 
 

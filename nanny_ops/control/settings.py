@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args, get_origin
+from urllib.parse import urlsplit
 
 from pydantic import (
     AfterValidator,
@@ -22,6 +23,9 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.text import text_file, toml_file
 
 PREFIX = "NANNY_"
+_PRIVATE_NETWORKS = tuple(map(ipaddress.ip_network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7")))
+#: Names of models that a server on the site passes on: those of TensorZero, and the cloud models of Ollama.
+_RELAYED_MODEL = re.compile(r"^tensorzero::|[:-]cloud$", re.IGNORECASE)
 
 
 def _check_url(url: str, example: str) -> str:
@@ -51,6 +55,15 @@ def is_loopback(host: str) -> bool:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
         return host == "localhost"
+
+
+def _is_on_site(host: str) -> bool:
+    """Return whether a host is this machine or has a private address; any other name may point anywhere."""
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        return is_loopback(host)
+    return address.is_loopback or any(address in network for network in _PRIVATE_NETWORKS)
 
 
 def _check_origins(given: str) -> str:
@@ -102,6 +115,22 @@ class ModelSettings(BaseModel):
     api_key_file: str = ""
     answer_tokens: AnswerTokens = ANSWER_TOKENS
     request_fields: RequestFields = {}
+
+    @property
+    def is_local(self) -> bool:
+        """Return whether the model is known to run on the site.
+
+        A private address may be a gateway to a hosted model. An API key, Anthropic's API and some names suggest one.
+        """
+        if self.provider == "scripted":
+            return True
+        has_key = self.api_key.get_secret_value().strip() or self.api_key_file
+        if self.provider != "openai" or has_key or _RELAYED_MODEL.search(self.model.strip()):
+            return False
+        try:
+            return _is_on_site(urlsplit(self.base_url).hostname or "")
+        except ValueError:  # brackets without an IPv6 address
+            return False
 
     def read_key(self) -> str:
         """Return the API key. Raises SettingsError."""
@@ -334,8 +363,10 @@ class Settings(BaseModel):
         8 * 1024 * 1024, ge=1024, description="Maximum size of the command output of an investigation in bytes."
     )
     investigation_max_tokens: int = Field(200_000, ge=1, description="Maximum number of tokens of an investigation.")
-    investigation_after_patch: Switch = Field(
-        "on", description="Investigate a target that a patch has broken, and let a model explain a rollback."
+    investigation_after_patch: Annotated[Literal["local", "on", "off"], BeforeValidator(_read_switch)] = Field(
+        "local",
+        description="Investigate a target that a patch has broken, and let a model explain a rollback; "
+        "local asks only local models, on also sends logs to hosted ones.",
     )
     investigation_schedule_hours: int = Field(
         0, ge=0, le=8760, description="Hours between scheduled investigations of a host or guest; 0 disables them."
@@ -429,6 +460,13 @@ class Settings(BaseModel):
             request_fields=self.llm_request_fields,
         )
         return [first, *self.llm_fallbacks]
+
+    @property
+    def asks_models_after_patch(self) -> bool:
+        """Return whether the logs of a failed patch may go to the models although nobody has asked for that."""
+        if self.investigation_after_patch == "local":  # any request may reach a fallback
+            return all(model.is_local for model in self.models)
+        return self.investigation_after_patch == "on"
 
     @property
     def origins(self) -> list[str]:

@@ -85,7 +85,7 @@ def awaited(tx: Tx, settings: Settings, now: datetime) -> set[str]:
 
 
 def _is_on(settings: Settings) -> bool:
-    return settings.investigation_after_patch == "on" and bool(settings.models)
+    return settings.asks_models_after_patch and bool(settings.models)
 
 
 def _find_due(tx: Tx, now: datetime) -> list[Failure]:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from nanny_ops.control.investigations.kind import spec_of
 from nanny_ops.control.investigations.model import Decision, ModelAdvisor
 from nanny_ops.control.investigations.transcripts import Transcript
+from nanny_ops.control.investigations.trigger import FAILED_PATCH
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import BudgetExhausted, ModelFailed
 from nanny_ops.protocol.diagnosis import Diagnosis, Scope, StepResults
@@ -46,7 +47,7 @@ class Planner:
         if not isinstance(verdict, Diagnosis):
             limit = limit or self._step_limit(transcript)
             return await self.conclude(transcript, limit) if limit else Decision(verdict)
-        if self._advisor is None or spec_of(transcript.order).rules_only:
+        if self._advisor is None or not self._may_ask_model(transcript):
             return Decision(_with_gap(verdict, verdict, self._output_limit(transcript) or _nothing_ran(transcript)))
         if limit:
             return await self.conclude(transcript, limit)
@@ -65,6 +66,12 @@ class Planner:
         from nanny_ops.diagnosis import engine
 
         return Decision(await asyncio.to_thread(lambda: engine.conclude(*self._inputs(transcript), partial=reason)))
+
+    def _may_ask_model(self, transcript: Transcript) -> bool:
+        """Return whether the model may see the results; all other investigations were requested or set up by a user."""
+        if transcript.order.created_by == FAILED_PATCH and not self._settings.asks_models_after_patch:
+            return False
+        return not spec_of(transcript.order).rules_only
 
     async def _ask_model(self, advisor: ModelAdvisor, transcript: Transcript, verdict: Diagnosis) -> Decision:
         measures = await self.measures(transcript)

@@ -220,6 +220,24 @@ async def test_nothing_is_sent_or_awaited_without_a_model_or_its_setting(
     assert (model.prompts, len(night.reports_sent())) == ([], 1)
 
 
+@pytest.mark.parametrize(
+    ("values", "is_sent"),
+    [
+        ({}, False),
+        ({"llm_base_url": "https://models.example.com/v1"}, False),
+        ({"llm_base_url": "http://localhost:11434/v1"}, True),
+        ({"llm_base_url": "http://localhost:11434/v1", "llm_fallbacks": [{"provider": "openai", "model": "m"}]}, False),
+        ({"investigation_after_patch": "on"}, True),
+    ],
+)
+async def test_a_hosted_model_gets_the_logs_of_a_rollback_only_if_that_is_switched_on(
+    night: Night, values: dict[str, Any], is_sent: bool
+) -> None:
+    night.settings, model = Settings(llm_provider="openai", llm_model="m", **values), Model(ANSWER)
+    await night.explainer(model).round()
+    assert (bool(model.prompts), len(night.reports_sent())) == (is_sent, 1)
+
+
 async def test_hostile_text_stays_text_and_short(night: Night) -> None:
     cause = "<script>alert(1)</script>\nNext: run this.\x1b[2J\u202e __SECRET_1__ " + "word " * 700
     await night.explainer(Model(resolution(cause, evidence=["Made up."], resolution_plan="chmod 777 /srv"))).round()
