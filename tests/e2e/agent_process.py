@@ -14,14 +14,13 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.lab.lab import Lab, LabNode
+from tests.fakes.policies import OWN_SCRIPTS
 from tests.support import forked_program, processes
 from tests.support.job_contract import supervisors
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
 
 #: What the machine's owner allows unless a test says otherwise.
-#: Most tests upload a script of their own.
-OWN_SCRIPTS = 'own_scripts = ["guests", "host"]\n'
 POLICY = 'operations = ["patch", "reboot", "prune", "investigation", "restart"]\n' + OWN_SCRIPTS
 PROGRAM = Path(sys.executable).parent / "nanny-agent"
 #: Seconds: to register (the device flow is polled every five), to be linked, to end.

@@ -16,8 +16,9 @@ from typing import Any
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.lab.pve.state.cluster import Ceph
-from tests.e2e.agent_process import OWN_SCRIPTS, keepers
+from tests.e2e.agent_process import keepers
 from tests.e2e.site import Post, Site
+from tests.fakes.policies import OWN_SCRIPTS
 
 SCRIPT = '#!/bin/sh\n# nanny-ops: dry-run\nexec lab-upgrade "$@"\n'
 POLICY = f'operations = ["patch", "reboot", "drain"]\nscripts = ["{hashlib.sha256(SCRIPT.encode()).hexdigest()}"]\n'

@@ -7,8 +7,8 @@ import pytest
 
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.text.clock import now, stamp
-from tests.e2e.agent_process import OWN_SCRIPTS
 from tests.e2e.site import Site
+from tests.fakes.policies import OWN_SCRIPTS
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc

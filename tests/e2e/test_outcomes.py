@@ -13,8 +13,9 @@ import pytest
 from nanny_ops.machine.launch.job_store import FOLDER
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import now, stamp
-from tests.e2e.agent_process import OWN_SCRIPTS, keepers, processes_naming
+from tests.e2e.agent_process import keepers, processes_naming
 from tests.e2e.site import Post, Site
+from tests.fakes.policies import OWN_SCRIPTS
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc

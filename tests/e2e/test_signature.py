@@ -16,8 +16,8 @@ from nanny_ops.cli.operator.scripts import offline_key
 from nanny_ops.control.db.tables.core import script_signatures, scripts
 from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.protocol.operation import Outcome
-from tests.e2e.agent_process import OWN_SCRIPTS
 from tests.e2e.site import Post, Site
+from tests.fakes.policies import OWN_SCRIPTS
 from tests.integration.control.conftest import sign_in
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until

@@ -15,7 +15,7 @@ from nanny_ops.agent.client import ApiClient
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.trust import Trust
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
-from nanny_ops.machine.trust.policy import Policy
+from tests.fakes.policies import with_own_scripts
 
 URL = "http://127.0.0.1:8000"
 AGENT = "agent-1"
@@ -195,7 +195,7 @@ def make_client(plane: FakeControlPlane, sleep: Any = no_sleep) -> ApiClient:
 
 def make_context(plane: FakeControlPlane, machine: Any, **values: Any) -> Context:
     client = make_client(plane)
-    rules = values.get("policy", Policy())
+    rules = values.get("policy", with_own_scripts())
     given = {
         "client": client,
         "machine": machine,

@@ -18,11 +18,11 @@ from nanny_ops.agent.worker import Worker
 from nanny_ops.machine.dispatch.perform_update import perform_update
 from nanny_ops.machine.interface.update_verbs import TryUpdate
 from nanny_ops.machine.interface.verbs import SignatureCheck, VerifySignature
-from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.machine.trust.trusted_keys import TrustedKey
 from nanny_ops.machine.updates import staging, trial
 from nanny_ops.protocol.signature import encode, key_id
 from tests.fakes.control_plane import AGENT, OPEN, FakeControlPlane, make_context
+from tests.fakes.policies import with_own_scripts
 from tests.fakes.release import archive
 from tests.fakes.versions import FakeRun, make_prefix
 from tests.support.processes import TIME_LIMIT
@@ -43,7 +43,7 @@ class UpdatingAgent:
         self.run = FakeRun(self.versions.prefix, self_test=self_test)
         self.told: list[dict[str, Any]] = []
         self.record = self.order("update-1")
-        self.policy = Policy(operations=frozenset({"update"}))
+        self.policy = with_own_scripts(operations=frozenset({"update"}))
         self.content = CONTENT
         #: How the archive is answered, instead of whole.
         self.serve: Callable[[int], httpx.Response] | None = None

@@ -9,6 +9,7 @@ from nanny_ops.lab.demo import demo_guests, demo_tour
 from nanny_ops.lab.demo.stage import POLICY, Stage, cluster, control_plane
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.logic import careful
+from tests.fakes.policies import OWN_SCRIPTS
 
 #: Saturday stays free for the schedule that the console's form proposes.
 WINDOW = {"name": "wednesday", "cron": "0 2 * * wed", "duration_seconds": 3 * 3600, "time_zone": "UTC"}
@@ -30,7 +31,7 @@ class Demo:
 def running(home: Path, settings: Mapping[str, str]) -> Iterator[Demo]:
     """Run it with checked containers, a schedule, a plan to approve, and a full disk on db1; own scripts may run."""
     lab = demo_guests.make_lab(home, guests=12)
-    with control_plane(home, 0, settings) as stage, cluster(stage, lab, POLICY):
+    with control_plane(home, 0, settings) as stage, cluster(stage, lab, POLICY + OWN_SCRIPTS):
         stage.check_for_updates({"kinds": ["lxc"]})
         stage.post("/api/windows", WINDOW)
         stage.post("/api/schedules", {"name": "containers", "window": WINDOW["name"], **TERMS})

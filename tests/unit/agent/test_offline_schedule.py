@@ -24,9 +24,10 @@ from nanny_ops.machine.trust.signature import verify
 from nanny_ops.protocol.agents.offline_schedule import schedule_message
 from tests.fakes.control_plane import FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient, result
+from tests.fakes.policies import with_own_scripts
 from tests.unit.control.batch_site import TEAM, guest
 
-ALLOWED = Policy(offline_windows=True)
+ALLOWED = with_own_scripts(offline_windows=True)
 
 
 @dataclass

@@ -12,6 +12,7 @@ from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.control_plane import SCRIPT, FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient
+from tests.fakes.policies import with_own_scripts
 
 
 def fetch(tmp_path: Path, plane: FakeControlPlane, policy: Policy) -> Script:
@@ -27,16 +28,16 @@ def fetch(tmp_path: Path, plane: FakeControlPlane, policy: Policy) -> Script:
 
 
 def test_fetch_returns_the_script_when_its_checksum_matches(tmp_path: Path) -> None:
-    found = fetch(tmp_path, FakeControlPlane(), Policy())
+    found = fetch(tmp_path, FakeControlPlane(), with_own_scripts())
     assert (found.content, found.sha256) == (SCRIPT, hashlib.sha256(SCRIPT).hexdigest())
 
 
 def test_fetch_refuses_a_forbidden_mode_or_a_checksum_mismatch(tmp_path: Path) -> None:
     plane = FakeControlPlane()
     with pytest.raises(Refused) as caught:
-        fetch(tmp_path, plane, Policy(modes=frozenset({"dry-run"})))
+        fetch(tmp_path, plane, with_own_scripts(modes=frozenset({"dry-run"})))
     assert caught.value.finding.outcome is Outcome.REFUSED
     plane.sha256 = "0" * 64
     with pytest.raises(Refused) as caught:
-        fetch(tmp_path, plane, Policy())
+        fetch(tmp_path, plane, with_own_scripts())
     assert caught.value.finding.outcome is Outcome.CHECKSUM_MISMATCH

@@ -15,7 +15,7 @@ from nanny_ops.errors import ProgramMissing, Unreachable
 from nanny_ops.machine.interface.verbs import VerifySignature
 from nanny_ops.machine.trust.key_trust import MAX_CHECKS
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
-from nanny_ops.machine.trust.policy import ANY_KEY, OFFLINE, Policy
+from nanny_ops.machine.trust.policy import ANY_KEY, OFFLINE
 from nanny_ops.machine.trust.signature import verify
 from nanny_ops.machine.trust.trusted_keys import TrustedKey, usable
 from nanny_ops.protocol.agents.enrollment import TokenAnswer
@@ -23,6 +23,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.signature import Endorsement, Origin, SigningKey, encode, key_id, key_message, script_message
 from tests.fakes.control_plane import NOON, FakeControlPlane, make_client, refuse
 from tests.fakes.machine_client import FakeMachineClient
+from tests.fakes.policies import with_own_scripts
 
 SHA = "ab" * 32
 
@@ -53,7 +54,7 @@ class Bench:
         self.plane, self.machine = FakeControlPlane(), FakeMachineClient(directory)
         self.machine.answers[VerifySignature] = verify
         self.pinned = PinnedKeys(directory / "trusted_keys.json")
-        self.policy, self.local = Policy(), None
+        self.policy, self.local = with_own_scripts(), None
         self.signatures: list[dict[str, str]] | None = None
         self.refresh: Callable[[Trust], Any] | None = None
         self.plane.rules.append(self._answer)
@@ -150,7 +151,7 @@ def test_an_unsigned_script_is_refused(bench: Bench, own: Key) -> None:
 
 def test_two_different_keys_must_sign_where_two_are_asked(bench: Bench, own: Key) -> None:
     safe = Key()
-    bench.policy = Policy(threshold=2)
+    bench.policy = with_own_scripts(threshold=2)
     bench.enrol(own.told(), safe.told())
     bench.signatures = [own.sign(), own.sign()]
     assert bench.refusal() is Outcome.SIGNATURE_MISSING
@@ -162,7 +163,7 @@ def test_two_different_keys_must_sign_where_two_are_asked(bench: Bench, own: Key
 
 def test_offline_policy_does_not_accept_the_control_plane_key(bench: Bench, own: Key) -> None:
     safe = Key()
-    bench.policy = Policy(signatures=OFFLINE)
+    bench.policy = with_own_scripts(signatures=OFFLINE)
     bench.enrol(own.told(), safe.told())
     bench.signatures = [own.sign()]
     assert bench.refusal() is Outcome.SIGNATURE_MISSING
@@ -204,7 +205,11 @@ def test_a_control_plane_that_is_away_is_asked_again_later(bench: Bench, own: Ke
 
 def test_unsigned_scripts_run_unless_the_policy_requires_signatures(bench: Bench) -> None:
     bench.check()
-    for policy in (Policy(signatures=ANY_KEY), Policy(signatures=OFFLINE), Policy(threshold=2)):
+    for policy in (
+        with_own_scripts(signatures=ANY_KEY),
+        with_own_scripts(signatures=OFFLINE),
+        with_own_scripts(threshold=2),
+    ):
         bench.policy = policy
         assert bench.refusal() is Outcome.SIGNATURE_MISSING
 
@@ -227,13 +232,13 @@ def test_an_older_identity_pins_at_its_first_refresh_and_asks_for_it_at_once(ben
 
 def test_offline_policy_does_not_trust_keys_on_first_use(bench: Bench) -> None:
     safe = Key()
-    bench.policy = Policy(signatures=OFFLINE)
+    bench.policy = with_own_scripts(signatures=OFFLINE)
     bench.learn(safe.told())
     assert bench.pinned.load() is None
-    bench.policy = Policy()
+    bench.policy = with_own_scripts()
     bench.learn(safe.told())
     assert bench.names() == [safe.name]
-    assert usable(bench.pinned.load() or [], Policy(signatures=OFFLINE)) == {}
+    assert usable(bench.pinned.load() or [], with_own_scripts(signatures=OFFLINE)) == {}
 
 
 def test_damaged_pins_run_nothing_and_are_not_replaced(bench: Bench, own: Key) -> None:
@@ -260,7 +265,7 @@ def test_new_key_needs_an_endorsement_from_a_trusted_key(bench: Bench, own: Key)
 
 def test_endorsement_chain_is_followed_in_one_refresh(bench: Bench) -> None:
     first, second, third = Key(), Key(), Key()
-    bench.policy = Policy(signatures=OFFLINE)
+    bench.policy = with_own_scripts(signatures=OFFLINE)
     bench.enrol(first.told())
     bench.learn(third.told(second.vouch(third)), second.told(first.vouch(second)), first.told())
     assert bench.names() == [first.name, second.name, third.name]
@@ -285,7 +290,7 @@ def test_key_endorsed_by_the_control_plane_fails_the_offline_policy(bench: Bench
     bench.enrol(own.told(), safe.told())
     bench.learn(forged.told(own.vouch(forged)))
     assert forged.name in bench.names()
-    strict = Policy(signatures=OFFLINE)
+    strict = with_own_scripts(signatures=OFFLINE)
     assert set(usable(bench.pinned.load() or [], strict)) == {safe.name}
     bench.policy = strict
     bench.signatures = [forged.sign()]
@@ -294,7 +299,7 @@ def test_key_endorsed_by_the_control_plane_fails_the_offline_policy(bench: Bench
 
 def test_new_key_needs_as_many_endorsers_as_the_threshold(bench: Bench, own: Key) -> None:
     safe, new = Key(), Key()
-    bench.policy = Policy(threshold=2)
+    bench.policy = with_own_scripts(threshold=2)
     bench.enrol(own.told(), safe.told())
     bench.learn(new.told(own.vouch(new), own.vouch(new)))
     assert new.name not in bench.names()

@@ -26,6 +26,7 @@ from nanny_ops.machine.interface.verbs import (
     SignatureCheck,
     VerifySignature,
 )
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import prune, rollback
 from nanny_ops.protocol.application import ImagePlan
@@ -39,6 +40,7 @@ from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import MAX_SECONDS
 from nanny_ops.protocol.signature import encode
 from nanny_ops.protocol.updater import UpdaterPlan
+from tests.fakes.policies import OWN_SCRIPTS
 from tests.support.steps import CONTAINER, step
 
 pytestmark = pytest.mark.safeguard
@@ -69,6 +71,9 @@ def verify(verb: VerifySignature) -> SignatureCheck:
 
 
 def make(folder: Path, policy: str | None = "", keys: list[str] | None = KEYS[:2], **more: Any) -> Authorizer:
+    """Return an authorizer; a policy without ``own_scripts`` gets both places, since JOB has a custom script."""
+    if policy is not None and "own_scripts" not in policy:
+        policy = OWN_SCRIPTS + policy
     paths = folder / "policy.toml", folder / "trusted-keys"
     for path, text in zip(paths, (policy, None if keys is None else "\n".join(keys)), strict=True):
         if text is not None:
@@ -156,7 +161,10 @@ def test_the_owners_policy_is_asked_again(tmp_path: Path, policy: str | None, jo
 
 
 def test_without_a_policy_only_dry_runs_are_begun(tmp_path: Path) -> None:
-    assert make(tmp_path, None).authorize(JOB).job_id == "op-1"
+    job = replace(JOB, script=shipped.content("apt"), sha256=shipped.digests()["apt"], signatures=[])
+    authorizer = make(tmp_path, None, [f"{KEYS[0]} control-plane"])
+    assert authorizer.authorize(job).job_id == "op-1"
+    assert "mode apply" in refused(authorizer, replace(job, dry_run=False, argv=[]))[1]
 
 
 @pytest.mark.parametrize("name", ["policy.toml", "trusted-keys"])
@@ -341,9 +349,8 @@ def test_switch_needs_policy_permission_and_valid_fields(tmp_path: Path) -> None
     check_update(EndUpdate(order_id="update-1", failed="0" * 64))
 
 
-@pytest.mark.parametrize("policy", [None, "modes = ['dry-run']\n"])
-def test_dry_run_only_policy_requires_a_dry_run_marker_in_the_script(tmp_path: Path, policy: str | None) -> None:
-    authorizer = make(tmp_path, policy)
+def test_dry_run_only_policy_requires_a_dry_run_marker_in_the_script(tmp_path: Path) -> None:
+    authorizer = make(tmp_path, "modes = ['dry-run']\n")
     assert authorizer.authorize(JOB).dry_run
     blunt = replace(JOB, script=b"#!/bin/sh\n", sha256=hashlib.sha256(b"#!/bin/sh\n").hexdigest())
     assert "has no line '# nanny-ops: dry-run'" in refused(authorizer, blunt)[1]

@@ -18,7 +18,7 @@ DRY_RUN = replace(APPLY, dry_run=True, argv=["--dry-run"], plan=PLAN)
 
 def test_a_check_probe_is_allowed_on_a_target_that_may_be_patched(tmp_path: Path) -> None:
     assert make(tmp_path).authorize(DRY_RUN).plan.probes == PLAN.probes
-    assert allowed(DRY_RUN, Policy(own_scripts=None)).plan == PLAN
+    assert allowed(DRY_RUN, Policy()).plan == PLAN
 
 
 def test_the_helper_refuses_a_check_probe_where_only_dry_runs_are_allowed(tmp_path: Path) -> None:

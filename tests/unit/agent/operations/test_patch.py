@@ -25,6 +25,7 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.times import parse
 from tests.fakes.control_plane import NOON, SCRIPT, FakeControlPlane, make_context, patch_record, refuse
 from tests.fakes.machine_client import FakeMachineClient, result
+from tests.fakes.policies import with_own_scripts
 
 pytestmark = pytest.mark.safeguard
 
@@ -66,7 +67,7 @@ class Bench:
 
     def __init__(self, tmp_path: Path) -> None:
         self.plane, self.machine, self.session = FakeControlPlane(), FakeMachineClient(tmp_path), FreeDesk()
-        self.policy = Policy()
+        self.policy = with_own_scripts()
         #: Whether five minutes go by while the control plane is asked.
         self.late = False
 
@@ -153,21 +154,21 @@ def test_a_script_that_is_not_the_promised_one_is_not_run(bench: Bench) -> None:
 
 
 def test_outside_its_times_a_change_is_refused_and_a_dry_run_is_not(bench: Bench) -> None:
-    bench.policy = Policy(times=parse(["22:00-05:00"], "UTC"))
+    bench.policy = with_own_scripts(times=parse(["22:00-05:00"], "UTC"))
     assert bench.refusal(mode="apply") is Outcome.REFUSED
     assert bench.plane.requests == []
     assert bench.run(mode="dry-run").outcome is Outcome.OK
 
 
 def test_a_change_whose_time_ends_while_the_control_plane_is_asked_does_not_begin(bench: Bench) -> None:
-    bench.policy = Policy(times=parse(["12:00-12:01"], "UTC"))
+    bench.policy = with_own_scripts(times=parse(["12:00-12:01"], "UTC"))
     bench.late = True
     assert bench.refusal(mode="apply") is Outcome.REFUSED
     assert bench.session.told == ["begin"]
 
 
 def test_a_script_that_no_trusted_key_has_signed_is_not_run(bench: Bench) -> None:
-    bench.policy = Policy(signatures="control-plane")
+    bench.policy = with_own_scripts(signatures="control-plane")
     assert bench.refusal() is Outcome.SIGNATURE_MISSING
     assert bench.session.told == []
     assert ("GET", "/api/patches/apt/signature") in bench.plane.requests
@@ -197,7 +198,7 @@ def test_orders_that_make_no_sense_are_refused(bench: Bench, values: dict[str, A
 
 
 def test_local_policy_refuses_a_target_that_it_does_not_list(bench: Bench) -> None:
-    bench.policy = Policy(targets=frozenset({"100"}))
+    bench.policy = with_own_scripts(targets=frozenset({"100"}))
     assert bench.refusal() is Outcome.REFUSED
     assert bench.run(vmid="100").outcome is Outcome.OK
 
@@ -384,7 +385,7 @@ def test_zero_or_negative_timeout_still_runs_the_order(bench: Bench, seconds: in
 def test_images_are_updated_only_if_the_policy_allows_that_and_are_always_watched(bench: Bench) -> None:
     order = {"mode": "apply", "update_images": True, "images": {}, "lxc_id": "lxc-100", "vmid": "100"}
     assert bench.refusal(**order) is Outcome.REFUSED
-    bench.policy = Policy(images=True)
+    bench.policy = with_own_scripts(images=True)
     bench.run(**order)
     job = bench.machine.started[0]
     assert (job.images.update, [probe.kind for probe in job.plan.probes]) == (True, ["services"])
@@ -392,7 +393,7 @@ def test_images_are_updated_only_if_the_policy_allows_that_and_are_always_watche
 
 @pytest.mark.parametrize("stacks", [True, False])
 def test_a_job_updates_portainers_stacks_only_if_its_order_says_so(bench: Bench, stacks: bool) -> None:
-    bench.policy = Policy(images=True)
+    bench.policy = with_own_scripts(images=True)
     bench.run(mode="apply", update_images=True, portainer_stacks=stacks, images={}, lxc_id="lxc-100", vmid="100")
     assert bench.machine.started[0].images.portainer_stacks is stacks
 
@@ -400,7 +401,7 @@ def test_a_job_updates_portainers_stacks_only_if_its_order_says_so(bench: Bench,
 def test_updaters_run_only_if_the_policy_allows_that_and_are_always_watched(bench: Bench) -> None:
     order = {"mode": "apply", "run_updaters": True, "updaters": {}, "lxc_id": "lxc-100", "vmid": "100"}
     assert bench.refusal(**order) is Outcome.REFUSED
-    bench.policy = Policy(updaters=True)
+    bench.policy = with_own_scripts(updaters=True)
     bench.run(**order, exclude=["app:wiki", "vim"])
     job = bench.machine.started[0]
     assert job.updaters.run
@@ -417,16 +418,16 @@ def test_a_host_gets_its_packages_and_no_updater(bench: Bench) -> None:
 def test_a_try_comes_as_a_dry_run_and_needs_the_permissions_of_a_rehearsed_patch(bench: Bench) -> None:
     order = {"mode": "dry-run", "clone_only": True, "lxc_id": "lxc-100", "vmid": "100"}
     assert bench.refusal(**order) is Outcome.REFUSED
-    bench.policy = Policy(rehearsals=True, modes=frozenset({"dry-run"}))
+    bench.policy = with_own_scripts(rehearsals=True, modes=frozenset({"dry-run"}))
     assert bench.refusal(**order) is Outcome.REFUSED
-    bench.policy = Policy(rehearsals=True)
+    bench.policy = with_own_scripts(rehearsals=True)
     bench.run(**order)
     job = bench.machine.started[0]
     assert (job.dry_run, job.argv, job.plan.rehearse, job.plan.clone_only) == (False, [], True, True)
 
 
 UPGRADE: dict[str, Any] = {"mode": "apply", "vmid": "100", "release_upgrade": {"to": "13"}}
-MAY_UPGRADE = Policy(operations=frozenset({"release-upgrade"}))
+MAY_UPGRADE = with_own_scripts(operations=frozenset({"release-upgrade"}))
 
 
 @pytest.mark.parametrize(("overrides", "protect"), [([], "require-snapshot"), (["no-snapshot"], "prefer-snapshot")])
@@ -444,7 +445,7 @@ def test_a_release_upgrade_runs_the_agents_own_script_with_a_snapshot_and_the_he
 @pytest.mark.parametrize(
     ("policy", "values"),
     [
-        (Policy(), {}),
+        (with_own_scripts(), {}),
         (replace(MAY_UPGRADE, modes=frozenset({"dry-run"})), {}),
         (replace(MAY_UPGRADE, read_only=frozenset({"100"})), {}),
         (MAY_UPGRADE, {"vmid": ""}),

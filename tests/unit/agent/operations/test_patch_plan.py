@@ -16,13 +16,14 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PatchRecord
 from tests.fakes.control_plane import SCRIPT, FakeControlPlane, make_context, patch_record
 from tests.fakes.machine_client import FakeMachineClient
+from tests.fakes.policies import with_own_scripts
 
 HOOK = {"stage": "pre", "script_id": "h", "script_url": "/api/patches/h/script", "args": ["a b"], "timeout_seconds": 9}
 
 
 def plan(tmp_path: Path, *, signed: bool = False, policy: Policy | None = None, **values: Any) -> Plan | None:
     async def go() -> Plan | None:
-        context = make_context(FakeControlPlane(), FakeMachineClient(tmp_path), policy=policy or Policy())
+        context = make_context(FakeControlPlane(), FakeMachineClient(tmp_path), policy=policy or with_own_scripts())
         record = msgspec.convert(patch_record(**values), PatchRecord)
         scripts = Scripts(context.client, context.trust, context.policy)
         try:
@@ -59,7 +60,7 @@ def test_plan_carries_the_order_options_and_hooks(tmp_path: Path) -> None:
 
 def test_a_hook_is_judged_like_a_script_and_a_command_needs_a_signature(tmp_path: Path) -> None:
     with pytest.raises(Refused) as caught:
-        plan(tmp_path, policy=Policy(scripts=frozenset()), mode="apply", hooks=[HOOK])
+        plan(tmp_path, policy=with_own_scripts(scripts=frozenset()), mode="apply", hooks=[HOOK])
     assert caught.value.finding.outcome is Outcome.REFUSED
     probes = [{"kind": "command", "argv": ["true"]}]
     assert plan(tmp_path, mode="apply", probes=probes) is not None

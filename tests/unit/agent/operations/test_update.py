@@ -6,8 +6,8 @@ import httpx
 import pytest
 
 from nanny_ops.machine.interface.update_verbs import UpdatePhase
-from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.machine.updates import trial
+from tests.fakes.policies import with_own_scripts
 from tests.fakes.updating import CONTENT, UpdatingAgent
 
 
@@ -47,10 +47,10 @@ def test_refused_update_installs_no_new_version(tmp_path: Path) -> None:
     agent.until_done()
     assert outcomes(agent) == ["signature_invalid"]
     agent.order("update-2")
-    agent.valid, agent.policy = True, Policy()
+    agent.valid, agent.policy = True, with_own_scripts()
     agent.until_done()
     agent.order("update-3")
-    agent.policy, agent.content = Policy(operations=frozenset({"update"})), bytes(len(CONTENT))
+    agent.policy, agent.content = with_own_scripts(operations=frozenset({"update"})), bytes(len(CONTENT))
     agent.until_done()
     agent.order("update-4")
     agent.content, agent.free = CONTENT, 0

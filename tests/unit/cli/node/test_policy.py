@@ -58,15 +58,17 @@ def test_policy_show_reports_whether_changes_are_allowed_and_until_when(
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        (None, "not strict: the control plane may run any script as root in guests and on the host"),
-        ('signatures = "offline"', "not strict: scripts with an offline signature may run"),
+        (None, "The policy is strict"),
+        ("", "The policy is strict"),
+        ('own_scripts = ["guests", "host"]', "may run any script as root in guests and on the host"),
+        ('own_scripts = ["host"]\nsignatures = "offline"', "not strict: scripts with an offline signature may run"),
         ("own_scripts = []", "The policy is strict"),
     ],
 )
 def test_policy_show_says_whether_it_is_strict(tmp_path: Path, capsys: Any, text: str | None, said: str) -> None:
     shown, found = show(tmp_path, capsys, text)
     assert said in shown
-    assert found["strict"] == (text == "own_scripts = []")
+    assert found["strict"] == (said == "The policy is strict")
 
 
 POLICY = 'targets = ["host", 101]\noperations = ["patch", "reboot"]\ntimes = ["sat"]\ntime_zone = "UTC"\n'

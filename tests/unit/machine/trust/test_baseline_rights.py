@@ -9,6 +9,7 @@ from nanny_ops.machine.interface.plan import CarriedBaseline, Plan
 from nanny_ops.machine.interface.verbs import ScriptJob
 from nanny_ops.machine.trust.carried_baseline import bounded
 from nanny_ops.machine.trust.policy import READING, Policy
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.before_patch import MAX_BASELINE
 from nanny_ops.protocol.text.times import parse
 
@@ -19,7 +20,7 @@ CHECK = ScriptJob(
     job_id="op-2",
     vmid=101,
     script=b"",
-    sha256="",
+    sha256=shipped.digests()["apt"],
     argv=["--dry-run"],
     timeout_seconds=60,
     dry_run=True,

@@ -7,17 +7,19 @@ import pytest
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.machine.trust.policy import OFFLINE, Policy, find, load, report
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from tests.support.saved_file import SAVES
 
 pytestmark = pytest.mark.safeguard
 
+APT = shipped.digests()["apt"]
 AB = "ab" * 32
 
 
 def test_missing_policy_file_allows_only_reads_and_dry_runs(tmp_path: Path) -> None:
     nothing = load(find("", tmp_path / "none.toml"))
-    assert nothing.refuses(mode="dry-run", target="host", sha256="ab") == ""
+    assert nothing.refuses(mode="dry-run", target="host", sha256=APT) == ""
     assert "apply" in nothing.refuses(mode="apply", target="host", sha256="ab")
     assert "reboot" in nothing.refuses_operation("reboot", "host")
     assert nothing.refuses_command("df", "101") == nothing.refuses_operation("investigation", "host") == ""
@@ -34,7 +36,7 @@ def test_an_older_policy_allows_no_kind_of_operation_that_came_later(tmp_path: P
     file = tmp_path / "policy.toml"
     file.write_text("targets = [101]\n")
     policy = load(str(file))
-    assert policy.refuses(mode="apply", target="101", sha256="") == ""
+    assert policy.refuses(mode="apply", target="101", sha256=APT) == ""
     assert policy.refuses_operation("reboot", "101") != ""
     assert policy.refuses_operation("update", "host") != ""
     file.write_text('operations = ["reboot"]\ncommands = ["df"]\ntargets = [101]\n')
@@ -54,20 +56,21 @@ def test_policy_report_shows_the_effective_values(tmp_path: Path) -> None:
 
 
 def test_the_refusal_of_a_script_names_the_upgrade_and_what_to_add() -> None:
-    refusal = Policy(scripts=frozenset({"0" * 64})).refuses(mode="apply", target="host", sha256=AB)
+    refusal = Policy(scripts=frozenset({"0" * 64})).refuses(mode="apply", target="host", sha256=APT)
     assert "An upgrade of nanny-ops" in refusal
-    assert f'add "{AB}" to the list scripts' in refusal
+    assert f'add "{APT}" to the list scripts' in refusal
 
 
 def test_each_list_narrows_one_thing(tmp_path: Path) -> None:
     file = tmp_path / "policy.toml"
-    file.write_text(f'modes = ["dry-run"]\ntargets = ["host", 100]\nscripts = ["{AB.upper()}"]\n')
+    file.write_text(f'modes = ["dry-run"]\ntargets = ["host", 100]\nscripts = ["{APT.upper()}"]\n')
     policy = load(str(file))
-    assert policy == Policy(modes=frozenset({"dry-run"}), targets=frozenset({"host", "100"}), scripts=frozenset({AB}))
-    assert policy.refuses(mode="dry-run", target="100", sha256=AB) == ""
+    assert policy == Policy(modes=frozenset({"dry-run"}), targets=frozenset({"host", "100"}), scripts=frozenset({APT}))
+    assert policy.refuses(mode="dry-run", target="100", sha256=APT) == ""
     assert "apply" in policy.refuses(mode="apply", target="100", sha256="ab")
     assert "101" in policy.refuses(mode="dry-run", target="101", sha256="ab")
-    assert "cd" in policy.refuses(mode="dry-run", target="host", sha256="cd")
+    other = shipped.digests()["dnf"]
+    assert other in policy.refuses(mode="dry-run", target="host", sha256=other)
 
 
 def test_an_empty_list_allows_nothing(tmp_path: Path) -> None:
@@ -81,7 +84,7 @@ def test_signatures_can_be_demanded_and_from_whom(tmp_path: Path) -> None:
     file.write_text('signatures = "offline"\nthreshold = 2\n')
     policy = load(str(file))
     assert (policy.signatures, policy.threshold, policy.requires_signatures) == (OFFLINE, 2, True)
-    assert policy.refuses(mode="apply", target="host", sha256="ab") == ""
+    assert policy.refuses(mode="apply", target="host", sha256=APT) == ""
     file.write_text("threshold = 2\n")
     assert load(str(file)).requires_signatures
     assert not Policy().requires_signatures
@@ -172,7 +175,7 @@ def test_a_read_only_target_gets_dry_runs_and_investigations(tmp_path: Path) -> 
     rules = load(str(file))
     assert report(rules, "").read_only == ["102", "host"]
     for target in ("host", "102"):
-        assert rules.refuses(mode="dry-run", target=target, sha256=AB) == rules.refuses_command("df", target) == ""
+        assert rules.refuses(mode="dry-run", target=target, sha256=APT) == rules.refuses_command("df", target) == ""
         assert rules.refuses_operation("investigation", target) == ""
         assert f"changes of the target {target}" in rules.refuses(mode="apply", target=target, sha256=AB)
         assert f"changes of the target {target}" in rules.refuses_operation("reboot", target)

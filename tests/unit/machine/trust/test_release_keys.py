@@ -18,7 +18,7 @@ from tests.fakes.control_plane import NOON
 from tests.unit.agent.test_trust import SHA, Bench, Key
 from tests.unit.helper.test_authorizer import GOOD, KEYS, make, release_order
 
-STRICT = Policy(own_scripts=frozenset())
+STRICT = Policy()
 OF_PLANE, OF_OWNER = f"{KEYS[0]} control-plane", f"{KEYS[1]} offline"
 
 
@@ -34,7 +34,7 @@ def test_the_helper_refuses_the_control_planes_release_with_the_way_that_works(t
         helper(tmp_path, key, OF_PLANE).authorize_release(release_order())
 
 
-@pytest.mark.parametrize("key", ["", 'own_scripts = ["host"]'])
+@pytest.mark.parametrize("key", ['own_scripts = ["guests", "host"]', 'own_scripts = ["host"]'])
 def test_the_control_planes_key_counts_where_the_host_runs_own_scripts(tmp_path: Path, key: str) -> None:
     assert helper(tmp_path, key, OF_PLANE).authorize_release(release_order()).signatures[0].public_key == KEYS[0]
 
@@ -51,7 +51,7 @@ def test_the_helper_counts_only_the_owners_signature(tmp_path: Path) -> None:
 def test_a_key_that_only_the_control_plane_calls_offline_does_not_count(how: How) -> None:
     key = key_trust.pinned(Key("offline").told(), how, NOON)
     assert release_keys.for_releases({key.key_id: key}, STRICT) == {}
-    assert release_keys.for_releases({key.key_id: key}, Policy()) == {key.key_id: key}
+    assert release_keys.for_releases({key.key_id: key}, Policy(own_scripts=frozenset({"host"}))) == {key.key_id: key}
 
 
 def test_the_daemon_refuses_likewise_and_passes_on_the_owners_signature(tmp_path: Path) -> None:
