@@ -8,8 +8,9 @@ import pytest
 from nanny_ops.agent.order import Refused
 from nanny_ops.agent.script import allowed
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.trust.policy import READING, Policy
+from nanny_ops.machine.trust.policy import READING
 from nanny_ops.protocol.probe import Probe
+from tests.fakes.policies import with_own_scripts
 from tests.unit.helper.test_authorizer import APPLY, make, refused
 
 PLAN = Plan(probes=[Probe(kind="check", unit="shop")], dry_run_probes=True)
@@ -18,7 +19,7 @@ DRY_RUN = replace(APPLY, dry_run=True, argv=["--dry-run"], plan=PLAN)
 
 def test_a_check_probe_is_allowed_on_a_target_that_may_be_patched(tmp_path: Path) -> None:
     assert make(tmp_path).authorize(DRY_RUN).plan.probes == PLAN.probes
-    assert allowed(DRY_RUN, Policy()).plan == PLAN
+    assert allowed(DRY_RUN, with_own_scripts()).plan == PLAN
 
 
 def test_the_helper_refuses_a_check_probe_where_only_dry_runs_are_allowed(tmp_path: Path) -> None:

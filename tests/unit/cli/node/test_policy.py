@@ -135,7 +135,7 @@ def test_a_command_belongs_to_an_investigation(tmp_path: Path, target: str, reas
 def test_an_empty_file_allows_patches_with_a_warning(tmp_path: Path, capsys: Any, text: str, warns: bool) -> None:
     _, found = show(tmp_path, capsys, text)
     assert (found["changes_allowed_now"], found["operations"]) == (True, ["investigation", "patch"])
-    assert ("run any script as root" in found["warning"]) == warns
+    assert ("allows patches of the host" in found["warning"]) == warns
 
 
 @pytest.mark.parametrize(

@@ -179,7 +179,7 @@ def test_a_read_only_target_gets_dry_runs_and_investigations(tmp_path: Path) -> 
         assert rules.refuses_operation("investigation", target) == ""
         assert f"changes of the target {target}" in rules.refuses(mode="apply", target=target, sha256=AB)
         assert f"changes of the target {target}" in rules.refuses_operation("reboot", target)
-    assert rules.refuses(mode="apply", target="101", sha256=AB) == rules.refuses_operation("reboot", "101") == ""
+    assert rules.refuses(mode="apply", target="101", sha256=APT) == rules.refuses_operation("reboot", "101") == ""
 
 
 @pytest.mark.parametrize("operation", ["rollback", "prune", "reboot", "restart", RELEASE_UPGRADE])
