@@ -232,7 +232,9 @@ argument_specs:
             description: "Maximum number of tokens of an investigation."
             type: int
           investigation_after_patch:
-            description: "Investigate a target that a patch has broken, and let a model explain a rollback."
+            description: >-
+              Investigate a target that a patch has broken, and let a model explain a rollback; local asks only local
+              models, on also sends logs to hosted ones.
             type: str
           investigation_schedule_hours:
             description: "Hours between scheduled investigations of a host or guest; 0 disables them."
