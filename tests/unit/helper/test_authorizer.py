@@ -74,6 +74,10 @@ def make(folder: Path, policy: str | None = "", keys: list[str] | None = KEYS[:2
     """Return an authorizer; a policy without ``own_scripts`` gets both places, since JOB has a custom script."""
     if policy is not None and "own_scripts" not in policy:
         policy = OWN_SCRIPTS + policy
+    return make_as_written(folder, policy, keys, **more)
+
+
+def make_as_written(folder: Path, policy: str | None, keys: list[str] | None, **more: Any) -> Authorizer:
     paths = folder / "policy.toml", folder / "trusted-keys"
     for path, text in zip(paths, (policy, None if keys is None else "\n".join(keys)), strict=True):
         if text is not None:

@@ -12,7 +12,7 @@ from nanny_ops.machine.trust.policy import report
 from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.agents.policy import no_command_probes
 from nanny_ops.protocol.probe import Probe
-from tests.unit.helper.test_authorizer import APPLY, JOB, KEYS, make, refused
+from tests.unit.helper.test_authorizer import APPLY, JOB, KEYS, make, make_as_written, refused
 
 pytestmark = pytest.mark.safeguard
 
@@ -37,10 +37,7 @@ def test_a_signed_script_runs_only_where_the_owner_allows_it(tmp_path: Path, own
 
 @pytest.mark.parametrize("policy", [None, "", 'operations = ["patch"]', f'scripts = ["{JOB.sha256}"]'])
 def test_without_the_key_or_a_policy_only_shipped_scripts_run(tmp_path: Path, policy: str | None) -> None:
-    authorizer = make(tmp_path, None, TRUSTED)
-    if policy is not None:
-        authorizer.policy_file.write_text(policy)
-        authorizer.policy_file.chmod(0o600)
+    authorizer = make_as_written(tmp_path, policy, TRUSTED)
     for vmid, feature in ((None, "own-scripts-on-host"), (101, "own-scripts")):
         assert f"'nanny-agent allow {feature}'" in refused(authorizer, replace(JOB, vmid=vmid))[1]
     assert report(authorizer.policy(), "").shipped_scripts == shipped.digests(), "a newer control plane orders these"

@@ -13,6 +13,7 @@ from nanny_ops.cli.node.join.join import Joining
 from nanny_ops.cli.node.join.options import add_options
 from nanny_ops.errors import SettingsError
 from nanny_ops.machine.trust import policy
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.agents.join import Allowance
 from tests.support.tree import ROOT
 
@@ -25,9 +26,9 @@ def test_generated_policy_allows_the_chosen_targets(tmp_path: Path, answer: Allo
     step.make(list(allowance.plan(file, answer)), "")
     rules = policy.load(str(file))
     for target in ("host", "101"):
-        assert not rules.refuses(mode="dry-run", target=target, sha256="")
+        assert not rules.refuses(mode="dry-run", target=target, sha256=shipped.digests()["apt"])
         assert not rules.refuses_operation("investigation", target)
-        refusals = [rules.refuses(mode="apply", target=target, sha256="")]
+        refusals = [rules.refuses(mode="apply", target=target, sha256=shipped.digests()["apt"])]
         refusals += [rules.refuses_operation(kind, target) for kind in CHANGES]
         assert {bool(refusal) for refusal in refusals} == {target not in changed}
     assert bool(rules.refuses_operation("drain", "host")) == (answer != "node")

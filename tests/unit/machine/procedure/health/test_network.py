@@ -17,6 +17,7 @@ from nanny_ops.machine.procedure.health.sample import Look
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.trust import client_check as client_trust
 from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.dependency import ClientCheck
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.probe import Probe
@@ -160,7 +161,7 @@ def test_a_client_is_restarted_once_if_that_is_needed_and_allowed(
 )
 def test_the_policy_of_the_node_bounds_a_client_check(tmp_path: Path, policy: Policy, left: ClientCheck | None) -> None:
     play = Play(tmp_path, dry_run=True)
-    job = replace(play.context().job, client=ClientCheck(may_restart=True))
+    job = replace(play.context().job, sha256=shipped.digests()["apt"], client=ClientCheck(may_restart=True))
     assert client_trust.bounded(job, policy, play.now()).client == left
 
 

@@ -18,6 +18,7 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets.scope_exec import ScopeExec
 from nanny_ops.machine.trust import regression_check
 from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED, Regression
 from nanny_ops.protocol.text import clock
@@ -148,6 +149,7 @@ def test_a_damaged_record_is_reported_until_the_next_patch(guest: Guest, tmp_pat
 def test_a_check_gets_no_right_that_the_policy_withholds(guest: Guest) -> None:
     claimed = RegressionPlan(alone=True, is_allowed=True, may_read_logs=True)
     job = guest.context(Plan(start_stopped=True), dry_run=True, regression_check=claimed).job
+    job = replace(job, sha256=shipped.digests()["apt"])
     job = regression_check.bounded(job, Policy(operations=frozenset({"patch"}), modes=frozenset({"dry-run"})))
     assert (job.plan, job.regression_check) == (None, RegressionPlan(alone=True))
     assert guest.check(is_allowed=False).unread == [check.FORBIDDEN]
