@@ -11,7 +11,6 @@ provisioner:
       all:
         agent_versions: [previous, current]
         agent_package: "{{ agent_debs['previous'] }}"
-        # Without own_scripts, which the previous release does not know.
         agent_policy: {operations: [patch], targets: [host], dry_runs_anytime: true}
         agent_settings: {metrics_interval: 5}
         # What must be the same after any change of versions.

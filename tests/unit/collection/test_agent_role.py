@@ -150,3 +150,18 @@ def test_ansible_cfg_disables_injecting_facts_as_variables() -> None:
     settings = ConfigParser()
     settings.read(ROOT / "ansible.cfg")
     assert settings.getboolean("defaults", "inject_facts_as_vars") is False
+
+
+@pytest.mark.parametrize(
+    ("present", "given", "added"),
+    [
+        ({"own_scripts": None}, {}, {"own_scripts": []}),
+        ({"own_scripts": ["guests"]}, {"targets": [101]}, {"own_scripts": []}),
+        ({"own_scripts": []}, {"Own-Scripts": ["guests"]}, {}),
+        ({"targets": None}, {}, {}),
+    ],
+    ids=["open agent", "allowed on the machine", "given", "agent that does not know the key"],
+)
+def test_a_policy_without_own_scripts_is_written_as_a_strict_one(present: dict, given: dict, added: dict) -> None:
+    template = yaml.safe_load(ROLE.read_text())["agent_default_policy"]
+    assert evaluated(template, agent_former_policy=present, agent_policy=given) == added
