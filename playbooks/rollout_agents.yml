@@ -19,41 +19,44 @@
   vars:
     rollout_archives: {}
   tasks:
-    - name: Require a release or a package
-      ansible.builtin.assert:
-        that: (rollout_release | default('') ~ rollout_package | default('')) != ''
-        fail_msg: Give rollout_release, the id of a release, or rollout_package, a Debian package of the agent.
-        quiet: true
-
-    - name: Fetch the releases
-      ansible.builtin.include_tasks: tasks/release.yml
-      loop: "{{ [rollout_release | default(''), rollout_release_before | default('')] | select }}"
-      loop_control:
-        loop_var: rollout_wanted
-
-    - name: Try the new version
-      vars:
-        rollout_before: "{{ (rollout_package_before | default('') ~ rollout_release_before | default('')) != '' }}"
+    - name: Check the facts before each task
+      when: lookup('nanny.ops.check_facts')
       block:
-        - name: Install and wait for the agent's report
-          ansible.builtin.include_role:
-            name: nanny.ops.agent
-          vars:
-            agent_package: "{{ rollout_package | default('') }}"
-            agent_wheelhouse: "{{ rollout_archives[rollout_release | default('')] | default('') }}"
-      rescue:
-        - name: Roll back to the earlier version
-          ansible.builtin.include_role:
-            name: nanny.ops.agent
-          vars:
-            agent_package: "{{ rollout_package_before | default('') }}"
-            agent_wheelhouse: "{{ rollout_archives[rollout_release_before | default('')] | default('') }}"
-          when: rollout_before
+        - name: Require a release or a package
+          ansible.builtin.assert:
+            that: (rollout_release | default('') ~ rollout_package | default('')) != ''
+            fail_msg: Give rollout_release, the id of a release, or rollout_package, a Debian package of the agent.
+            quiet: true
 
-        - name: Stop the rollout
-          ansible.builtin.fail:
-            msg: "The new version on {{ inventory_hostname }} did not report; {{ rollout_end }}."
+        - name: Fetch the releases
+          ansible.builtin.include_tasks: tasks/release.yml
+          loop: "{{ [rollout_release | default(''), rollout_release_before | default('')] | select }}"
+          loop_control:
+            loop_var: rollout_wanted
+
+        - name: Try the new version
           vars:
-            rollout_again: the previous version was restored
-            rollout_nothing: no previous version was given for a rollback
-            rollout_end: "{{ rollout_again if rollout_before else rollout_nothing }}"
+            rollout_before: "{{ (rollout_package_before | default('') ~ rollout_release_before | default('')) != '' }}"
+          block:
+            - name: Install and wait for the agent's report
+              ansible.builtin.include_role:
+                name: nanny.ops.agent
+              vars:
+                agent_package: "{{ rollout_package | default('') }}"
+                agent_wheelhouse: "{{ rollout_archives[rollout_release | default('')] | default('') }}"
+          rescue:
+            - name: Roll back to the earlier version
+              ansible.builtin.include_role:
+                name: nanny.ops.agent
+              vars:
+                agent_package: "{{ rollout_package_before | default('') }}"
+                agent_wheelhouse: "{{ rollout_archives[rollout_release_before | default('')] | default('') }}"
+              when: rollout_before
+
+            - name: Stop the rollout
+              ansible.builtin.fail:
+                msg: "The new version on {{ inventory_hostname }} did not report; {{ rollout_end }}."
+              vars:
+                rollout_again: the previous version was restored
+                rollout_nothing: no previous version was given for a rollback
+                rollout_end: "{{ rollout_again if rollout_before else rollout_nothing }}"

@@ -14,26 +14,29 @@
   max_fail_percentage: 0
   gather_facts: false
   tasks:
-    - name: Check whether the agent uses a static token
-      ansible.builtin.stat:
-        path: /etc/credstore/nanny-agent.token
-        get_checksum: false
-      register: rotate_static
+    - name: Check the facts before each task
+      when: lookup('nanny.ops.check_facts')
+      block:
+        - name: Check whether the agent uses a static token
+          ansible.builtin.stat:
+            path: /etc/credstore/nanny-agent.token
+            get_checksum: false
+          register: rotate_static
 
-    - name: Rotate the static token
-      ansible.builtin.include_tasks: tasks/agent_token.yml
-      when: rotate_static.stat.exists
+        - name: Rotate the static token
+          ansible.builtin.include_tasks: tasks/agent_token.yml
+          when: rotate_static.stat.exists
 
-    - name: Install the new read-only Proxmox VE token
-      ansible.builtin.include_tasks: tasks/credential.yml
-      when: rotate_pve_token | default("") != ""
-      vars:
-        credential_path: /etc/credstore/nanny-agent.pve-token
-        credential_secret: "{{ rotate_pve_token }}"
+        - name: Install the new read-only Proxmox VE token
+          ansible.builtin.include_tasks: tasks/credential.yml
+          when: rotate_pve_token | default("") != ""
+          vars:
+            credential_path: /etc/credstore/nanny-agent.pve-token
+            credential_secret: "{{ rotate_pve_token }}"
 
-    - name: Install the new Proxmox VE token for jobs
-      ansible.builtin.include_tasks: tasks/credential.yml
-      when: rotate_pve_job_token | default("") != ""
-      vars:
-        credential_path: /etc/nanny-ops/pve-job-token
-        credential_secret: "{{ rotate_pve_job_token }}"
+        - name: Install the new Proxmox VE token for jobs
+          ansible.builtin.include_tasks: tasks/credential.yml
+          when: rotate_pve_job_token | default("") != ""
+          vars:
+            credential_path: /etc/nanny-ops/pve-job-token
+            credential_secret: "{{ rotate_pve_job_token }}"

@@ -9,4 +9,5 @@
   gather_facts: false
   roles:
     - role: nanny.ops.agent
+      when: lookup('nanny.ops.check_facts')
       agent_state: purged

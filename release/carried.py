@@ -30,6 +30,8 @@ _PLAYBOOKS = (
     "patch.yml",
     "tasks/check_proxmox_login.yml",
     "tasks/find_package.yml",
+    "tasks/keep_token_file.yml",
+    "tasks/retire_token_file.yml",
     "tasks/remove_agent.yml",
     "tasks/remove_control_plane.yml",
     "tasks/revoke_agent.yml",

@@ -9,14 +9,13 @@
     tasks_from: identity
 
 - name: Revoke
-  when: ansible_play_hosts | map('extract', hostvars) | map(attribute='agent_to_revoke', default='') is any
+  when: query('nanny.ops.host_variables', *ansible_play_hosts) | map(attribute='agent_to_revoke', default='') is any
   vars:
     site_plane_host: "{{ groups['control_plane'] | default([]) | first | default('') }}"
-    site_plane_account: "{{ hostvars[site_plane_host].control_plane_admin_email | default('') }}"
+    site_plane: "{{ lookup('nanny.ops.host_variables', site_plane_host) if site_plane_host else {} }}"
+    site_plane_account: "{{ site_plane.control_plane_admin_email | default('') }}"
     site_plane_url: "{{ site_plane_found.stdout | default('') }}"
-    site_plane_ca: >-
-      {{ hostvars[site_plane_host].site_ca_file
-         | default(hostvars[site_plane_host].inventory_dir ~ '/nanny-ops-ca.pem') }}
+    site_plane_ca: "{{ site_plane.site_ca_file | default(site_plane.inventory_dir ~ '/nanny-ops-ca.pem') }}"
     control_plane_ca_file: "{{ site_plane_ca if site_plane_ca is file else '' }}"
     control_plane_token_is_change: false
   block:

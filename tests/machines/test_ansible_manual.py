@@ -57,7 +57,7 @@ NODES = list(INVENTORY["nodes"]["hosts"])
 NETWORK = "192.0.2.0/23"
 #: The control plane sends no mail to an address that is reserved for documentation.
 MAIL_ADDRESS = "198.18.0.25"
-TOKEN_FILE, COMMAND_LINE = "nanny-ops-token.json", "/usr/local/bin/nanny-ops"
+COMMAND_LINE = "/usr/local/bin/nanny-ops"
 #: Seconds for one playbook, on a busy machine.
 PLAYBOOK = 1200
 
@@ -83,6 +83,11 @@ class Site:
     def folder(self) -> Path:
         """Return the user's working directory."""
         return ansible_controller.on_host(self.testbed.machines[ansible_controller.NAME], HOME)
+
+    @property
+    def token_file(self) -> Path:
+        (file,) = self.folder.glob(".config/nanny-ops/sites/*/token.json")
+        return file
 
     def type(self, words: str) -> str:
         """Type the manual's first command with these words; it must succeed, print what is shown, and not warn."""
@@ -205,7 +210,7 @@ def site_installs_everything(site: Site) -> None:
     printed = site.type("nanny.ops.site")
     assert f"https://{site.plane.address}:8443/console" in printed
     assert "ansible-playbook nanny.ops.night" in printed
-    assert (site.folder / TOKEN_FILE).stat().st_mode & 0o777 == 0o600
+    assert site.token_file.stat().st_mode & 0o777 == 0o600
 
 
 def status_is_clean(site: Site) -> None:
@@ -231,12 +236,12 @@ def no_mail_was_sent(site: Site) -> None:
 
 
 def second_run_changes_nothing(site: Site) -> None:
-    access, token = site.access(), (site.folder / TOKEN_FILE).read_text()
+    access, token = site.access(), site.token_file.read_text()
     printed = site.type("nanny.ops.site")
     changed = recap(printed, "changed")
     assert {"plane", *NODES} <= set(changed)
     assert set(changed.values()) == {0}, printed
-    assert (site.access(), (site.folder / TOKEN_FILE).read_text()) == (access, token)
+    assert (site.access(), site.token_file.read_text()) == (access, token)
 
 
 def inventory_plugin_selects_one_guest(site: Site) -> None:
@@ -256,8 +261,8 @@ def patch_run_uses_the_token_file(site: Site) -> None:
 
 def run_patch(site: Site, words: str) -> str:
     """Type a command that patches, and skip its waiting times as an admin can."""
-    saved = json.loads((site.folder / TOKEN_FILE).read_text())
-    trust = ssl.create_default_context(cafile=site.folder / saved["ca_file"])
+    saved = json.loads(site.token_file.read_text())
+    trust = ssl.create_default_context(cafile=site.token_file.parent / saved["ca_file"])
     headers = {"Authorization": f"Bearer {saved['token']}"}
     pool = ThreadPoolExecutor(1)
     typed = pool.submit(site.type, words)

@@ -35,13 +35,20 @@ WEB = {"web1.example.com": {"proxmox_vmid": 101, "proxmox_vmtype": "lxc", "proxm
 
 @pytest.fixture(scope="module")
 def guests(server: Server, admin: httpx.Client) -> None:
-    """A node has reported web1 and db1. web1 is excluded, so that a rollout names it and waits for no agent."""
+    """A node has reported web1, db1 and two guests named app.
+
+    web1 is excluded, so that a rollout names it and waits for no agent.
+    """
     rows = [
         {**LXC, "name": name, "vmid": vmid, "lxc_id": f"lxc/{vmid}", "node": "pve1"}
-        for vmid, name in ((101, "web1"), (102, "db1"))
+        for vmid, name in ((101, "web1"), (102, "db1"), (103, "app"), (903, "app"))
     ]
     report = {"at": datetime.now(UTC).isoformat(), "node": "pve1", "nodes": [{**NODE, "name": "pve1"}]}
-    report |= {"cluster": {**CLUSTER, "nodes": 1, "guests": [101, 102]}, "guests": [101, 102], "lxc": rows}
+    report |= {
+        "cluster": {**CLUSTER, "nodes": 1, "guests": [101, 102, 103, 903]},
+        "guests": [101, 102, 103, 903],
+        "lxc": rows,
+    }
     agent = enrol_by(server, admin, "pve1", platform="debian", platform_family="debian")
     agent.client.post("/api/proxmox/inventory", json=report).raise_for_status()
     agent.client.close()
@@ -51,10 +58,12 @@ def guests(server: Server, admin: httpx.Client) -> None:
 
 
 def run(ansible: Ansible, hosts: dict[str, Any], *arguments: str, group: str = "debian") -> tuple[int, str]:
-    """Run a playbook with these hosts, and with a token file beside the inventory as the only credentials."""
+    """Run a playbook with these hosts, and with the inventory's token file as the only credentials."""
     inventory = ansible.home / "site/hosts.json"
     inventory.parent.mkdir(exist_ok=True)
-    inventory.with_name("nanny-ops-token.json").write_text(json.dumps({"url": ansible.url, "token": ansible.token}))
+    (folder := ansible.home / ".config/nanny-ops/sites/one").mkdir(parents=True, exist_ok=True)
+    (folder / "token.json").write_text(json.dumps({"url": ansible.url, "token": ansible.token}))
+    (folder / "inventory").write_text(str(inventory))
     inventory.write_text(json.dumps({"all": {"vars": FOR_ALL_HOSTS}, group: {"hosts": hosts}}))
     done = replace(ansible, url="", token="").program("ansible-playbook", "-i", str(inventory), *arguments)
     return done.returncode, done.stdout + done.stderr
@@ -76,6 +85,13 @@ def test_patch_goes_on_without_a_guest_that_it_cannot_identify_and_then_fails(an
     assert code == 2, printed
     assert "web1 is skipped: It is excluded" in printed
     assert "shop: The guest db1 (102 on pve1" in printed
+
+
+def test_patch_refuses_a_host_into_which_two_guests_may_be_merged(ansible: Ansible) -> None:
+    hosts = {"app": {"proxmox_vmid": 903, "proxmox_name": "app"}} | WEB
+    code, printed = run(ansible, hosts, "nanny.ops.patch", "-e", "careful=true")
+    assert code == 2, printed
+    assert "app: Several guests are named app" in printed
 
 
 def test_check_mode_asks_for_a_dry_run_of_the_guest(ansible: Ansible) -> None:

@@ -23,6 +23,7 @@ pytestmark = pytest.mark.timeout(4 * PATIENCE)
 GUESTS = {101: "erp1", 102: "erp10", 103: "twin", 104: "twin"}
 NO_VARIABLES = {"NANNY_URL": "", "NANNY_TOKEN": ""}
 ROLE = "nanny.ops.control_plane : "
+FOLDER = ["Create the folder of the token file", "Record the inventory and the CA of the token file"]
 NEW_TOKEN = [f"{ROLE}Create the token for the token file", f"{ROLE}Write the token file"]
 MAIL = {"to": "you@example.com", "server": "127.0.0.1:1", "user": "you", "password": "first-hidden-word"}
 
@@ -140,15 +141,18 @@ def last_play(ansible: Ansible, server: Server, *options: str, lists: bool = Tru
     return ansible.book(last, "-i", "site.yml", "-e", f"control_plane_admin={program}", *options, **environ)
 
 
+def token_files(ansible: Ansible) -> list[Path]:
+    return list(ansible.home.glob(".config/nanny-ops/sites/*/token.json"))
+
+
 def usable_tokens(admin: httpx.Client) -> dict[str, list[str]]:
     rows = admin.get("/api/tokens").json()["items"]
     return {row["id"]: row["scopes"] for row in rows if row["condition"] == "usable"}
 
 
 def test_the_set_up_of_the_manual_changes_nothing_again(ansible: Ansible, server: Server, admin: httpx.Client) -> None:
-    file = ansible.home / "nanny-ops-token.json"
     assert "Check mode creates no token" in last_play(ansible, server, "--check", **NO_VARIABLES).said
-    assert not file.exists()
+    assert not (ansible.home / ".config").exists()
     misspelt = "{site_exclusions: [{guest: erp}], site_wait_seconds: 0}"
     typo = last_play(ansible, server, "-vvv", "--diff", "-e", misspelt, **NO_VARIABLES)
     assert "No agent has reported a guest 'erp'" in typo.said
@@ -156,12 +160,17 @@ def test_the_set_up_of_the_manual_changes_nothing_again(ansible: Ansible, server
     assert admin.get("/api/schedules").json()["total"] == 0
     first, second = (last_play(ansible, server, "-vvv", **NO_VARIABLES) for _ in range(2))
     assert (first.code, second.code) == (0, 0), first.said[-4000:]
-    assert typo.changes() == [*NEW_TOKEN, "Set the notifications"]
+    assert typo.changes() == [*FOLDER, *NEW_TOKEN, "Set the notifications"]
     assert first.changes() == ["Set the exclusions", "Set the holds", "Set the schedules"]
     assert checked.changes() == first.changes()
     assert second.changes() == []
+    (file,) = token_files(ansible)
     stored = json.loads(file.read_text())
-    assert stat.S_IMODE(file.stat().st_mode) == 0o600
+    assert [stat.S_IMODE(path.stat().st_mode) for path in (file, *file.parents[:3])] == [0o600, 0o700, 0o700, 0o700]
+    assert not list(ansible.home.glob("*token.json"))
+    for inventory in ((), ("-i", "site.yml")):
+        night = ansible.program("ansible-playbook", "nanny.ops.night", "--check", *inventory, **NO_VARIABLES)
+        assert "erp10" in night.stdout, night.stdout + night.stderr
     assert usable_tokens(admin) == {stored["id"]: ["patch", "read"]}
     for hidden in ("hidden-word", stored["token"], "WARNING"):
         assert hidden not in typo.said + first.said + second.said
@@ -171,28 +180,42 @@ def test_the_set_up_of_the_manual_changes_nothing_again(ansible: Ansible, server
 
 
 def test_a_lost_revoked_or_expiring_token_is_replaced(ansible: Ansible, server: Server, admin: httpx.Client) -> None:
-    file = ansible.home / "nanny-ops-token.json"
-
     def replace(*options: str) -> str:
         before = usable_tokens(admin)
         play = last_play(ansible, server, *options, lists=False)  # NANNY_TOKEN must not pass for the file's token
         assert play.code == 0, play.said[-4000:]
-        new: str = json.loads(file.read_text())["id"]
+        new: str = json.loads(token_files(ansible)[0].read_text())["id"]
         assert new not in before
         assert list(usable_tokens(admin)) == [new]
         return new
 
     admin.post(f"/api/tokens/{replace()}/revoke").raise_for_status()
     replace()
-    file.write_text("{")
+    token_files(ansible)[0].write_text("{")
     replace()
     replace("-e", "{control_plane_renew_days: 367}")
+
+
+def test_the_token_beside_the_inventory_is_revoked(ansible: Ansible, server: Server, admin: httpx.Client) -> None:
+    ours, foreign = ansible.home / "nanny-ops-token.json", ansible.home / ".nanny-ops-token.json"
+    foreign.write_text(json.dumps({"url": "http://127.0.0.1:1", "id": "token-other", "token": "other"}))
+    assert last_play(ansible, server, "-e", f"site_token_file={ours}", lists=False).code == 0
+    former = json.loads(ours.read_text())
+    assert last_play(ansible, server, "--check", lists=False).code == 0
+    assert (list(usable_tokens(admin)), token_files(ansible)) == ([former["id"]], [])
+
+    play = last_play(ansible, server, "-vvv", "--diff", lists=False)
+    assert play.code == 0, play.said[-4000:]
+    assert list(usable_tokens(admin)) == [json.loads(token_files(ansible)[0].read_text())["id"]] != [former["id"]]
+    assert (ours.exists(), foreign.exists()) == (False, True)
+    assert former["token"] not in play.said
 
 
 def test_modules_and_the_inventory_read_the_token_file(ansible: Ansible, server: Server) -> None:
     stored = json.dumps({"url": server.url, "token": ansible.token})
     (ansible.home / "site").mkdir()
-    (ansible.home / "site/nanny-ops-token.json").write_text(f"\ufeff{stored}\r\n")
+    (folder := ansible.home / ".config/nanny-ops/sites/one").mkdir(parents=True)
+    (folder / "token.json").write_text(f"\ufeff{stored}\r\n")
     (ansible.home / "site/nanny.yml").write_text("plugin: nanny.ops.fleet\n")
     found = {"token_file": "{{ lookup('nanny.ops.token_file') }}"}
     play = ansible.play(
@@ -214,22 +237,6 @@ def test_modules_and_the_inventory_read_the_token_file(ansible: Ansible, server:
     assert play["token wins"].result["status"] == 401
     assert "names another control plane" in play["other url"].result["msg"]
     assert "gone.json cannot be read" in play["missing"].result["msg"]
-
-
-def test_the_token_file_is_hidden_in_an_inventory_directory(tmp_path: Path) -> None:
-    (tmp_path / "inventory/more").mkdir(parents=True)
-    (hosts := tmp_path / "inventory/more/hosts").write_text("plane\n")
-    (file := tmp_path / "inventory/.nanny-ops-token.json").write_text('{"url": "a", "token": "b"}')
-    paths = [
-        "{{ lookup('nanny.ops.token_file', hostvars.plane.inventory_file) }}",
-        "{{ lookup('nanny.ops.token_file') }}",
-    ]
-    tasks = [{"name": "paths", "ansible.builtin.debug": {"msg": paths}}]
-    play = Ansible("", "", tmp_path).play(tasks, "-i", "inventory")
-    assert play["paths"].result["msg"] == [str(file)] * 2
-    assert "WARNING" not in play.said
-    alone = Ansible("", "", tmp_path).play(tasks, "-i", str(hosts))
-    assert alone["paths"].result["msg"] == [str(hosts.with_name("nanny-ops-token.json")), ""]
 
 
 def role_tasks(file: str, **variables: Any) -> dict[str, Any]:

@@ -54,6 +54,7 @@ def collections(tmp_path: Path) -> Path:
         file = home / f"roles/{name}.yml"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(f"---{text}" if text.startswith("\n") else f"---\n{text}\n")
+    (home / "plugins").symlink_to(ROOT / "ansible/collections/ansible_collections/nanny/ops/plugins")
     return tmp_path / "collections"
 
 

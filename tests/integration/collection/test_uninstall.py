@@ -177,7 +177,14 @@ def test_an_interrupted_removal_is_completed_and_still_lists_the_pins(site: Site
     assert (site.home / DATA).exists()
 
     (site.home / "pve2/job").unlink()
-    said = site.run(*PURGE_ALL)
+    config = {"XDG_CONFIG_HOME": str(site.home / "config")}
+    look = ("-m", "debug", "-a", "msg={{ lookup('nanny.ops.token_file', inventory_file) }}")
+    shown = site.ansible.program("ansible", "plane", "-i", str(site.home / "site.json"), *look, **config).stdout
+    token_file = Path(json.loads(shown.partition("=>")[2])["msg"])
+    write(token_file)
+    write(other := site.home / "config/nanny-ops/sites/other/token.json")
+    said = site.run(*PURGE_ALL, code=0, **config)
+    assert list(token_file.parents[1].iterdir()) == [other.parent]
     assert site.tokens() == site.having("package") == site.having("var/lib/nanny-agent-helper") == []
     assert "shop=2.0" in said
     assert not (site.home / DATA).exists()

@@ -95,7 +95,7 @@ def test_check_mode_asks_for_no_unit_that_is_not_there(package: str, installed: 
     known["agent_is_there"] = evaluated(yaml.safe_load(ROLE.read_text())["agent_is_there"], **known)
     start = yaml.safe_load((ROLE.parents[1] / "tasks/present.yml").read_text())[-1]["when"]
     (handler,) = yaml.safe_load((ROLE.parents[1] / "handlers/main.yml").read_text())
-    for one in ([start], handler["when"]):
+    for one in ([start], handler["when"][1:]):  # the first condition checks the facts
         assert all(evaluated("{{ " + term + " }}", **known) for term in one) is asked
         assert all(evaluated("{{ " + term + " }}", **{**known, "ansible_check_mode": False}) for term in one)
 

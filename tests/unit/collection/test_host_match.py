@@ -23,7 +23,7 @@ ROWS = [
     row("db1", 102, "pve9", "west"),
     row("wiki", 101, "solo", ""),
 ]
-MATCHER = host_match.Matcher(ROWS, ["web1.example.com", "shop.example.com", "shop.example.org"])
+MATCHER = host_match.Matcher(ROWS, ["web1.example.com", "shop.example.com", "shop.example.org"], lambda _host: {})
 
 
 @pytest.mark.parametrize(
@@ -71,6 +71,25 @@ def test_a_host_is_not_guessed(host: str, variables: dict[str, str], reason: str
     result = MATCHER.match(host, variables)
     assert (result["guest"], result["needs_attention"]) == (None, needs_attention)
     assert reason in result["reason"]
+
+
+@pytest.mark.parametrize(
+    ("hosts", "guest_id"),
+    [
+        ({"app": {"proxmox_vmid": "901", "proxmox_name": "app"}}, None),
+        ({"app": {"proxmox_vmid": "901"}, "other": {"proxmox_vmid": "101", "proxmox_name": "web1"}}, None),
+        ({"app": {"proxmox_vmid": "901"}, "live": {"proxmox_vmid": "110", "proxmox_name": "app"}}, "pve2/901"),
+        ({"app": {"nanny_guest_id": "pve1/110"}}, "pve1/110"),
+        ({"copy": {"proxmox_vmid": "901", "proxmox_name": "app"}}, "pve2/901"),
+        ({"901": {}}, "pve2/901"),
+    ],
+)
+def test_a_host_that_may_be_two_guests_is_refused(hosts: dict[str, dict[str, str]], guest_id: str | None) -> None:
+    rows = [*ROWS, row("app", 110, "pve1", "east"), row("app", 901, "pve2", "east")]
+    host = next(iter(hosts))
+    result = host_match.Matcher(rows, hosts, hosts.get).match(host, hosts[host])
+    assert (result["guest"] or {}).get("guest_id") == guest_id
+    assert result["needs_attention"] is ("set nanny_guest_id: pve2/901 for app" in result["reason"]) is (not guest_id)
 
 
 def test_two_hosts_do_not_share_a_guest() -> None:

@@ -21,7 +21,7 @@ from tests.unit.collection.test_agent_role import evaluated
 )
 def test_playbook_passes_holds_and_exclusions_to_the_agent_order(given: dict[str, Any], left: list[str]) -> None:
     (play,) = yaml.safe_load((ROOT / "playbooks/patch.yml").read_text())
-    order, known = play["tasks"][0], dict(given)
+    order, known = play["tasks"][0]["block"][0], dict(given)
     for name in ("patch_out", "patch_held", "patch_left"):
         known[name] = evaluated(play["vars"][name], **known)
     assert known["patch_left"] == left
@@ -41,7 +41,7 @@ def test_patch_careful_gives_the_order_the_careful_defaults(
     given: dict[str, Any], vmid: int | None, expected: set[str]
 ) -> None:
     (play,) = yaml.safe_load((ROOT / "playbooks/patch.yml").read_text())
-    order, known = play["tasks"][0], given | {"patch_target": {"vmid": vmid}, "omit": "omitted"}
+    order, known = play["tasks"][0]["block"][0], given | {"patch_target": {"vmid": vmid}, "omit": "omitted"}
     known["patch_protects"] = evaluated(order["vars"]["patch_protects"], **known)
     sent = {name: evaluated(order["nanny.ops.order"][name], **known) for name in careful.POLICY if name != "mode"}
     wanted = careful.POLICY | {"protect": given.get("patch_protect", careful.POLICY["protect"])}

@@ -73,7 +73,7 @@ def test_untrusted_certificate_is_rejected_at_login(lab: Lab, enter: Any, tmp_pa
 
 def test_role_reads_certificates_that_verify_every_node(lab: Lab, tmp_path: Path) -> None:
     lab.upload_certificate("pve1", "pve1.example.org")
-    tasks = yaml.safe_load((ROLES / "proxmox_access/tasks/main.yml").read_text())
+    tasks = yaml.safe_load((ROLES / "proxmox_access/tasks/main.yml").read_text())[0]["block"]
     argv = [word.replace("/etc/pve", str(lab.home)) for word in tasks[0]["ansible.builtin.command"]["argv"]]
     read = subprocess.run(argv, capture_output=True, check=True, timeout=TIME_LIMIT).stdout
     assert read.count(b"BEGIN CERTIFICATE") == 3  # the cluster's CA and two of the node, without the public CA

@@ -1,7 +1,73 @@
 ---
 requires_ansible: ">=2.19.0"
 plugin_routing:
-  modules: # former names
+  modules:
+    # These modules send credentials, so their action first checks the host's facts.
+    agent:
+      action_plugin: nanny.ops.checked
+    agent_info:
+      action_plugin: nanny.ops.checked
+    cve_info:
+      action_plugin: nanny.ops.checked
+    downgrade:
+      action_plugin: nanny.ops.checked
+    enrollment_token:
+      action_plugin: nanny.ops.checked
+    enrollment_token_info:
+      action_plugin: nanny.ops.checked
+    guest_exclusion:
+      action_plugin: nanny.ops.checked
+    guest_info:
+      action_plugin: nanny.ops.checked
+    hold:
+      action_plugin: nanny.ops.checked
+    hold_info:
+      action_plugin: nanny.ops.checked
+    image_info:
+      action_plugin: nanny.ops.checked
+    investigation:
+      action_plugin: nanny.ops.checked
+    investigation_info:
+      action_plugin: nanny.ops.checked
+    notification:
+      action_plugin: nanny.ops.checked
+    order:
+      action_plugin: nanny.ops.checked
+    order_info:
+      action_plugin: nanny.ops.checked
+    proxmox_access:
+      action_plugin: nanny.ops.checked
+    release_upgrade:
+      action_plugin: nanny.ops.checked
+    rollout:
+      action_plugin: nanny.ops.checked
+    rollout_info:
+      action_plugin: nanny.ops.checked
+    schedule:
+      action_plugin: nanny.ops.checked
+    schedule_info:
+      action_plugin: nanny.ops.checked
+    script:
+      action_plugin: nanny.ops.checked
+    script_info:
+      action_plugin: nanny.ops.checked
+    team:
+      action_plugin: nanny.ops.checked
+    team_info:
+      action_plugin: nanny.ops.checked
+    token:
+      action_plugin: nanny.ops.checked
+    token_info:
+      action_plugin: nanny.ops.checked
+    user:
+      action_plugin: nanny.ops.checked
+    user_info:
+      action_plugin: nanny.ops.checked
+    window:
+      action_plugin: nanny.ops.checked
+    window_info:
+      action_plugin: nanny.ops.checked
+    # Former names
     operation:
       redirect: nanny.ops.order
     operation_info:

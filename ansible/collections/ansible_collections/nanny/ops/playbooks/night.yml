@@ -32,82 +32,87 @@
       all: "{{ not is_narrowed }}"
       select:
         names: "{{ omit if has_vmids else night_guests | default(omit) }}"
-        guest_ids: "{{ matches | map(attribute='guest.guest_id') if has_vmids else omit }}"
+        guest_ids: "{{ rollout_matches | map(attribute='guest.guest_id') if has_vmids else omit }}"
         tags: "{{ night_tags | default(omit) }}"
   tasks:
-    - name: Check the names of the variables
-      ansible.builtin.assert:
-        that: unknown == []
-        fail_msg: This playbook takes night_guests and night_tags, but not {{ unknown | sort | join(', ') }}.
-        quiet: true
-      vars:
-        unknown: >-
-          {{ query('ansible.builtin.varnames', '^(night|patch)_') | difference(['night_guests', 'night_tags']) }}
-
-    - name: Check the selection
-      ansible.builtin.assert:
-        that:
-          - night_guests is undefined or night_guests is truthy
-          - night_tags is undefined or night_tags is truthy
-        fail_msg: night_guests or night_tags is empty. Give it a value, or omit it.
-        quiet: true
-
-    - name: Check that no inventory is meant as the selection
-      ansible.builtin.assert:
-        that:
-          - groups['all'] | difference(site_hosts + ['localhost']) == []
-          # An unreadable inventory has no hosts either.
-          - site_hosts != [] or ansible_inventory_sources | list == ['/etc/ansible/hosts']
-        fail_msg: >-
-          This playbook ignores the hosts of your inventory. Give -e night_guests=web1,db1, or -e 'night_guests=*' for
-          all guests. For the guests of the inventory, run nanny.ops.patch -e careful=true.
-        quiet: true
-      vars:
-        site_hosts: >-
-          {{ groups['control_plane'] + groups['nodes'] | default([]) + groups['proxmox'] | default([])
-             if groups['control_plane'] | default([]) else [] }}
-      when: not is_narrowed
-
-    - name: Select by VMID
-      when: has_vmids
+    - name: Check the facts before each task
+      when: lookup('nanny.ops.check_facts')
       block:
-        - name: Find the guests
-          ansible.builtin.set_fact:
-            matches: "{{ query('nanny.ops.guest', *guest_words) }}"
-
-        - name: Check that each guest was found
+        - name: Check the names of the variables
           ansible.builtin.assert:
-            that: matches | rejectattr('guest') == []
-            fail_msg: Nothing was patched. {{ matches | rejectattr('guest') | map(attribute='reason') | join(' ') }}
+            that: unknown == []
+            fail_msg: This playbook takes night_guests and night_tags, but not {{ unknown | sort | join(', ') }}.
+            quiet: true
+          vars:
+            unknown: >-
+              {{ query('ansible.builtin.varnames', '^(night|patch)_') | difference(['night_guests', 'night_tags']) }}
+
+        - name: Check the selection
+          ansible.builtin.assert:
+            that:
+              - night_guests is undefined or night_guests is truthy
+              - night_tags is undefined or night_tags is truthy
+            fail_msg: night_guests or night_tags is empty. Give it a value, or omit it.
             quiet: true
 
-    - name: Plan the run
-      nanny.ops.rollout:
-        careful: true
-        state: planned
-      register: preview
+        - name: Check that no inventory is meant as the selection
+          ansible.builtin.assert:
+            that:
+              - groups['all'] | difference(site_hosts + ['localhost']) == []
+              # An unreadable inventory has no hosts either.
+              - site_hosts != [] or ansible_inventory_sources | list == ['/etc/ansible/hosts']
+            fail_msg: >-
+              This playbook ignores the hosts of your inventory. Give -e night_guests=web1,db1, or -e 'night_guests=*'
+              for all guests. For the guests of the inventory, run nanny.ops.patch -e careful=true.
+            quiet: true
+          vars:
+            site_hosts: >-
+              {{ groups['control_plane'] + groups['nodes'] | default([]) + groups['proxmox'] | default([])
+                 if groups['control_plane'] | default([]) else [] }}
+          when: not is_narrowed
 
-    - name: Show the plan
-      ansible.builtin.debug:
-        msg: "{{ lines.splitlines() + preview.plan.unmatched }}"
-      vars:
-        lines: |
-          {% for guest in preview.plan.rings | map(attribute='targets') | flatten %}
-          {% set updates = 'unknown' if guest.packages is none else guest.packages | length %}
-          {% set notes = [guest.protection_gap, guest.warning] | select %}
-          {{ ([guest.name ~ ': package updates: ' ~ updates, 'protection: ' ~ guest.protection] + notes) | join('; ') }}
-          {% endfor %}
-          {% for guest in preview.plan.skipped %}
-          {{ guest.name }} is skipped: {{ guest.reason }}
-          {% endfor %}
+        - name: Select by VMID
+          when: has_vmids
+          block:
+            - name: Find the guests
+              ansible.builtin.set_fact:
+                rollout_matches: "{{ query('nanny.ops.guest', *guest_words) }}"
 
-    - name: Patch, and repeat the health check 15 minutes later
-      nanny.ops.rollout:
-        careful: true
-        wait_timeout: 28800 # the run has four hours, and then still finishes its rollbacks and its recheck
-      register: careful_run
+            - name: Check that each guest was found
+              ansible.builtin.assert:
+                that: rollout_matches | rejectattr('guest') == []
+                fail_msg: >-
+                  Nothing was patched. {{ rollout_matches | rejectattr('guest') | map(attribute='reason') | join(' ') }}
+                quiet: true
 
-    - name: Show the report
-      ansible.builtin.debug:
-        msg: "{{ careful_run.msg.splitlines() }}"
-      when: not ansible_check_mode
+        - name: Plan the run
+          nanny.ops.rollout:
+            careful: true
+            state: planned
+          register: rollout_preview
+
+        - name: Show the plan
+          ansible.builtin.debug:
+            msg: "{{ lines.splitlines() + rollout_preview.plan.unmatched }}"
+          vars:
+            lines: |
+              {% for guest in rollout_preview.plan.rings | map(attribute='targets') | flatten %}
+              {% set updates = 'unknown' if guest.packages is none else guest.packages | length %}
+              {% set notes = [guest.protection_gap, guest.warning] | select %}
+              {% set parts = [guest.name ~ ': package updates: ' ~ updates, 'protection: ' ~ guest.protection] %}
+              {{ (parts + notes) | join('; ') }}
+              {% endfor %}
+              {% for guest in rollout_preview.plan.skipped %}
+              {{ guest.name }} is skipped: {{ guest.reason }}
+              {% endfor %}
+
+        - name: Patch, and repeat the health check 15 minutes later
+          nanny.ops.rollout:
+            careful: true
+            wait_timeout: 28800 # the run has four hours, and then still finishes its rollbacks and its recheck
+          register: rollout_run
+
+        - name: Show the report
+          ansible.builtin.debug:
+            msg: "{{ rollout_run.msg.splitlines() }}"
+          when: not ansible_check_mode

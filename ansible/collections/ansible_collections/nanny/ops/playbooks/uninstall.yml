@@ -9,12 +9,15 @@
   hosts: all:localhost # so that the check also runs without an inventory, and with --limit
   gather_facts: false
   tasks:
-    - name: Check the groups
-      ansible.builtin.assert:
-        that: groups['nodes'] is defined
-        fail_msg: Give the inventory of nanny.ops.site (-i), which has the hosts with an agent in the group nodes.
-        quiet: true
-      run_once: true # noqa: run-once[task]
+    - name: Check the facts before each task
+      when: lookup('nanny.ops.check_facts')
+      block:
+        - name: Check the groups
+          ansible.builtin.assert:
+            that: groups['nodes'] is defined
+            fail_msg: Give the inventory of nanny.ops.site (-i), which has the hosts with an agent in the group nodes.
+            quiet: true
+          run_once: true # noqa: run-once[task]
 
 - name: Remove the agents
   hosts: nodes
@@ -23,27 +26,34 @@
     agent_state: purged
     proxmox_access_state: absent
   tasks:
-    - name: Remove the agent and its access
-      ansible.builtin.import_tasks: tasks/remove_agent.yml
+    - name: Check the facts before each task
+      when: lookup('nanny.ops.check_facts')
+      block:
+        - name: Remove the agent and its access
+          ansible.builtin.import_tasks: tasks/remove_agent.yml
 
-    - name: Say how to remove the control plane
-      ansible.builtin.debug:
-        msg:
-          - The control plane was not removed. To delete it with its history and backups, and the token file, run
-          - >-
-            ansible-playbook nanny.ops.uninstall
-            {{ ansible_inventory_sources | map('quote') | map('regex_replace', '^', '-i ') | join(' ') }}
-            -e control_plane_state=purged
-      run_once: true
-      when:
-        - groups['control_plane'] | default([]) | length > 0
-        - hostvars[groups['control_plane'] | first].control_plane_state | default('present') == 'present'
-        - site_plane_found.stdout | default('unknown') != ''
+        - name: Say how to remove the control plane
+          ansible.builtin.debug:
+            msg:
+              - The control plane was not removed. To delete it with its history and backups, and the token file, run
+              - >-
+                ansible-playbook nanny.ops.uninstall
+                {{ ansible_inventory_sources | map('quote') | map('regex_replace', '^', '-i ') | join(' ') }}
+                -e control_plane_state=purged
+          run_once: true
+          when:
+            - groups['control_plane'] | default([]) | length > 0
+            - lookup('nanny.ops.host_variables', groups['control_plane'] | first).control_plane_state
+              | default('present') == 'present'
+            - site_plane_found.stdout | default('unknown') != ''
 
 - name: Remove the control plane, if that was asked for
   hosts: "{{ 'control_plane' if 'control_plane' in groups else '!all' }}"
   gather_facts: false
   tasks:
-    - name: Remove the control plane
-      ansible.builtin.import_tasks: tasks/remove_control_plane.yml
-      when: control_plane_state | default('present') != 'present'
+    - name: Check the facts before each task
+      when: lookup('nanny.ops.check_facts')
+      block:
+        - name: Remove the control plane
+          ansible.builtin.import_tasks: tasks/remove_control_plane.yml
+          when: control_plane_state | default('present') != 'present'

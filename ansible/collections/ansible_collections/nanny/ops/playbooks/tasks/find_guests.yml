@@ -3,7 +3,7 @@
 - name: Choose the control plane of the inventory nanny.ops.fleet, if there is one  # noqa: run-once[task]
   ansible.builtin.set_fact:
     patch_plane: >-
-      {{ ansible_play_batch | map('extract', hostvars) | selectattr('nanny_control_plane', 'defined')
+      {{ query('nanny.ops.host_variables', *ansible_play_batch) | selectattr('nanny_control_plane', 'defined')
          | map(attribute='nanny_control_plane') | first | default({}) }}
   run_once: true
 

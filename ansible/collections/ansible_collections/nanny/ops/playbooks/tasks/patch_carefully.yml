@@ -41,7 +41,7 @@
     ansible_remote_tmp: "{{ lookup('ansible.builtin.config', 'DEFAULT_LOCAL_TMP') }}"
     ansible_shell_executable: /bin/sh
     ansible_shell_type: sh
-    patch_guests: "{{ ansible_play_batch | map('extract', hostvars) | selectattr('patch_terms', 'defined') }}"
+    patch_guests: "{{ query('nanny.ops.host_variables', *ansible_play_batch) | selectattr('patch_terms', 'defined') }}"
   register: patch_rollout
   # A rollout without a guest to patch is refused, but these guests need no attention.
   failed_when:

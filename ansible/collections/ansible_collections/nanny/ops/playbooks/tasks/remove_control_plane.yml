@@ -9,7 +9,7 @@
     quiet: true
   vars:
     failed_nodes: >-
-      {{ groups['nodes'] | map('extract', hostvars) | selectattr('site_is_removed', 'defined')
+      {{ query('nanny.ops.host_variables', *groups['nodes']) | selectattr('site_is_removed', 'defined')
          | rejectattr('site_is_removed') | map(attribute='inventory_hostname') | list }}
 
 - name: Remove the control plane
@@ -20,9 +20,10 @@
   ansible.builtin.file:
     path: "{{ item | expanduser | realpath }}"
     state: absent
-  loop:
-    - "{{ site_token_file | default(lookup('nanny.ops.token_file', inventory_file)) }}"
-    - "{{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem') }}"
+  loop: >-
+    {{ [site_token_file | default(''), lookup('nanny.ops.token_file', inventory_file) | dirname,
+        site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem')] | select
+       + query('nanny.ops.token_file', inventory_file, former=true) }}
   delegate_to: localhost
   vars:
     ansible_become: false

@@ -14,7 +14,7 @@ from ansible.plugins.action import ActionBase
 from ansible_collections.nanny.ops.plugins.module_utils import text
 from ansible_collections.nanny.ops.plugins.module_utils.order import diff_of
 from ansible_collections.nanny.ops.plugins.module_utils.terms import NO_PROTECTION
-from ansible_collections.nanny.ops.plugins.plugin_utils import carried, verdict
+from ansible_collections.nanny.ops.plugins.plugin_utils import carried, facts, verdict
 from ansible_collections.nanny.ops.plugins.plugin_utils.report import losses, masked, next_boot
 from ansible_collections.nanny.ops.plugins.plugin_utils.script_run import Lost, NoResponse, Refused, ScriptRun
 
@@ -52,6 +52,7 @@ class ActionModule(ActionBase):
 
     def run(self, tmp=None, task_vars=None):
         """Run the task."""
+        facts.check(task_vars)
         super().run(tmp, task_vars)
         _checked, options = self.validate_argument_spec(SPEC)
         if options["timeout_seconds"] < 1:

@@ -142,8 +142,10 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
         settings = {name: self._templated(self.get_option(name)) for name in CONNECTION}
         if config.get("ca_file"):  # Ansible has already taken it for a path in the current directory
             settings["ca_file"] = find_beside(path, str(self._templated(config["ca_file"])))
+        if not settings["token"]:
+            settings["token_file"] = token_file.find([path], url=settings["url"])
         try:
-            settings = with_token_file(dict(settings, token_file=token_file.find({}, [path])))
+            settings = with_token_file(settings)
             rows = self._rows(settings, self.get_cache_key(path), cache)
         except ControlPlaneError as error:
             raise AnsibleParserError(str(error)) from error

@@ -16,6 +16,8 @@ description:
     the cluster name in C(nanny_cluster). Unless the host has both a VMID and a name, an IP address in C(ansible_host)
     must be among the guest's addresses, if those are known.
   - A host gets no guest if several guests match, or if another of the given hosts is the same guest.
+  - A host that has its guest's name gets no guest if another guest of the cluster has that name and is not in the
+    inventory, because an inventory plugin may have merged the two. C(nanny_guest_id) selects one of them.
   - Hosts of the inventory P(nanny.ops.fleet#inventory) need no request.
   - Without O(token), the URL, the token and the CA come from the file that P(nanny.ops.token_file#lookup) finds.
 author:
@@ -66,7 +68,7 @@ _raw:
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError, control_plane
-from ansible_collections.nanny.ops.plugins.plugin_utils import host_match, token_file
+from ansible_collections.nanny.ops.plugins.plugin_utils import facts, host_match, token_file
 
 CONNECTION = ("url", "token", "ca_file", "validate_certs", "request_timeout", "request_tries")
 
@@ -76,11 +78,12 @@ class LookupModule(LookupBase):
 
     def run(self, terms, variables=None, **kwargs):
         """Return a result for each host; the control plane is asked at most once."""
+        facts.check(variables)
         self.set_options(var_options=variables, direct=kwargs)
         inventory_hosts = set(variables["groups"]["all"])
         results, matcher = [], None
         for host in dict.fromkeys(map(str, terms)):
-            own = variables["hostvars"][host] if host in inventory_hosts else {}
+            own = facts.host_variables(variables, host) if host in inventory_hosts else {}
             row = own.get("nanny")
             if isinstance(row, dict) and row.get("guest_id"):
                 results.append(host_match.found(host, row))
@@ -89,19 +92,25 @@ class LookupModule(LookupBase):
             elif host in host_match.CONTROLLER:
                 results.append(host_match.not_found(host, "It is the controller.", False))
             else:
-                matcher = matcher or host_match.Matcher(self._rows(variables), inventory_hosts)
+                matcher = matcher or host_match.Matcher(
+                    self._rows(variables),
+                    inventory_hosts,
+                    lambda other: self._identity(facts.host_variables(variables, other)),
+                )
                 results.append(matcher.match(host, self._identity(own)))
         return host_match.refuse_duplicates(results)
 
     def _identity(self, own):
         """Return the variables that identify a guest, as text."""
         values = {name: own.get(name) for name in host_match.VARIABLES}
+        if isinstance(row := own.get("nanny"), dict):
+            values["nanny_guest_id"] = row.get("guest_id") or values["nanny_guest_id"]
         return {name: str(value) for name, value in values.items() if value not in (None, "")}
 
     def _rows(self, variables):
         options = {name: self.get_option(name) for name in CONNECTION}
-        places = {name: variables.get(name) for name in ("site_token_file", "ansible_inventory_sources")}
-        options["token_file"] = token_file.find(self._templar.template(places))
+        if not options["token"]:
+            options["token_file"] = token_file.for_task(variables, self._templar, options["url"])
         try:
             return control_plane(options).every("hosts")
         except ControlPlaneError as error:

@@ -53,6 +53,7 @@ _raw:
 from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError, control_plane
+from ansible_collections.nanny.ops.plugins.plugin_utils import facts
 
 CONNECTION = ("url", "token", "ca_file", "validate_certs", "request_timeout", "request_tries")
 FILTERS = ("agent_id", "vmid", "mode", "status")
@@ -63,6 +64,7 @@ class LookupModule(LookupBase):
 
     def run(self, terms, variables=None, **kwargs):
         """Return the selected orders."""
+        facts.check(variables)
         self.set_options(var_options=variables, direct=kwargs)
         try:
             plane = control_plane({name: self.get_option(name) for name in CONNECTION})

@@ -231,9 +231,8 @@ def control_plane(options):
     options = with_token_file(options)
     if not options.get("token"):
         raise ControlPlaneError(
-            "A token is required: set NANNY_TOKEN and NANNY_URL, or run the playbook in the directory of "
-            "nanny-ops-token.json, which nanny.ops.site writes beside its inventory. A module also takes 'token' or "
-            "'token_file'."
+            "A token is required: set NANNY_TOKEN and NANNY_URL, or run nanny.ops.site as this user, which writes a "
+            "token file for its inventory. A module also takes 'token' or 'token_file'."
         )
     if options["request_timeout"] < 1 or options["request_tries"] < 1:
         raise ControlPlaneError("'request_timeout' and 'request_tries' must be at least 1.")
@@ -276,7 +275,7 @@ def with_token_file(options):
 
 
 def _token_file_error(path, problem):
-    advice = "Run nanny.ops.site to write it again, or set NANNY_URL and NANNY_TOKEN."
+    advice = "Run nanny.ops.site to write it again, unset NANNY_TOKEN_FILE, or set NANNY_URL and NANNY_TOKEN."
     return ControlPlaneError("The token file %s %s. %s" % (path, problem, advice), code="token_file")
 
 

@@ -9,6 +9,7 @@ So a guest must agree with everything that the inventory says about the host, an
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from functools import cached_property
 from ipaddress import ip_address
 
 #: The variables of a host that identify its guest.
@@ -57,8 +58,13 @@ def refuse_duplicates(results):
 class Matcher:
     """Finds guests among the rows of the control plane's list of hosts."""
 
-    def __init__(self, rows, inventory_hosts):
-        """Index the rows; ``inventory_hosts`` has the names of all hosts, also those outside the play."""
+    def __init__(self, rows, inventory_hosts, variables_of):
+        """Index the rows.
+
+        ``inventory_hosts`` has the names of all hosts, also those outside the play. ``variables_of`` returns the
+        variables of such a host, as :meth:`match` takes them.
+        """
+        self._inventory_hosts, self._variables_of = inventory_hosts, variables_of
         self._guests = [row for row in rows if row["kind"] != "host"]
         self._agent_hosts = {_short(row["name"]) for row in rows if row["kind"] == "host"}
         self._short_names = Counter(_short(host) for host in inventory_hosts)
@@ -71,6 +77,29 @@ class Matcher:
 
     def match(self, host, variables):
         """Return the result for a host; ``variables`` has those of :data:`VARIABLES` that the host has, as text."""
+        result = self._identify(host, variables)
+        guest = result["guest"]
+        if not guest or "nanny_guest_id" in variables or not _same_name(host, guest["name"]):
+            return result
+        # community.proxmox merges guests of one name into a host with the groups of all and the VMID of the last.
+        twins = [
+            row
+            for row in self._by_short_name[_short(guest["name"])]
+            if row["name"] == guest["name"] and _place(row) == _place(guest) and row["guest_id"] != guest["guest_id"]
+        ]
+        if all(row["guest_id"] in self._listed for row in twins):
+            return result
+        choices = " or ".join("%s for %s" % (row["guest_id"], _describe(row)) for row in (guest, *twins))
+        reason = "Several guests are named %s, and the inventory may have merged them into one host." % guest["name"]
+        return not_found(host, "%s Rename a guest, or set nanny_guest_id: %s." % (reason, choices))
+
+    @cached_property
+    def _listed(self):
+        """The IDs of the guests that are hosts of the inventory."""
+        results = (self._identify(host, self._variables_of(host)) for host in self._inventory_hosts)
+        return {result["guest"]["guest_id"] for result in results if result["guest"]}
+
+    def _identify(self, host, variables):
         if "nanny_guest_id" in variables:
             rows = [row for row in self._guests if row["guest_id"] == variables["nanny_guest_id"]]
             return found(host, rows[0]) if rows else not_found(host, "No guest has the ID in nanny_guest_id.")

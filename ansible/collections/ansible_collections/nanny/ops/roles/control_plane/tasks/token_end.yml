@@ -18,4 +18,6 @@
     ansible_remote_tmp: "{{ lookup('ansible.builtin.config', 'DEFAULT_LOCAL_TMP') }}"
     ansible_shell_executable: /bin/sh
     ansible_shell_type: sh
-  when: control_plane_token is defined
+  when:
+    - lookup('nanny.ops.check_facts')
+    - control_plane_token is defined

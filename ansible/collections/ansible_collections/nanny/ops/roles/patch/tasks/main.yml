@@ -1,5 +1,6 @@
 ---
 - name: Patch and report
+  when: lookup('nanny.ops.check_facts')
   block:
     - name: Patch
       nanny.ops.patch:
