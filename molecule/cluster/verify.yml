@@ -153,7 +153,7 @@
       ansible.builtin.command:
         argv: [ansible-playbook, nanny.ops.night, --check]
         chdir: "{{ molecule_ephemeral_directory }}"
-      environment: "{{ outside }}"
+      environment: "{{ outside | combine({'NANNY_TOKEN_FILE': site_token_file}) }}"
       delegate_to: localhost
       run_once: true # noqa: run-once[task] - one plan has all guests
       register: preview

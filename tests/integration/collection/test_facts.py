@@ -71,7 +71,8 @@ def trial(tmp_path: Path) -> Iterator[Trial]:
 
 @pytest.mark.parametrize("careful", ["false", "true"])
 def test_a_fact_does_not_choose_the_control_plane(trial: Trial, careful: str) -> None:
-    trial.hosts({"nanny_control_plane": {"url": trial.elsewhere}}, GUEST, first=GUEST)
+    first = {"nanny": GUEST["nanny"] | {"guest_id": "guest-2", "vmid": 102}}
+    trial.hosts({"nanny_control_plane": {"url": trial.elsewhere}}, GUEST, first=first)
     batch = '{"patch_batches": "100%"}'
     limit = ("--limit", "web1") if careful == "false" else ()  # with careful, another host reads the variable
     trial.refuses(
