@@ -40,15 +40,16 @@
         state: absent
       when: site_former.id | default('') not in ['', control_plane_kept_token_id]
 
-    - name: Remove the former token file
-      ansible.builtin.file:
-        path: "{{ site_former_file }}"
-        state: absent
-      when: site_former_is_ours
-
     - name: Report that the former token file stays
       ansible.builtin.debug:
         msg: >-
           {{ site_former_file }} has no token of this control plane, so the file stays. Run nanny.ops.site for the
           installation that it belongs to, or delete it.
       when: not site_former_is_ours
+
+    # This comes last, because each condition reads the file.
+    - name: Remove the former token file
+      ansible.builtin.file:
+        path: "{{ site_former_file }}"
+        state: absent
+      when: site_former_is_ours
