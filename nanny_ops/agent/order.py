@@ -79,6 +79,7 @@ class Finding:
     readiness: ReadinessReport | None = None
     #: As in ``JobResult``.
     pins: list[str] = field(default_factory=list)
+    pinned_holds: dict[str, bool] = field(default_factory=dict)
 
     @property
     def success(self) -> bool:

@@ -92,7 +92,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         _roll_up,
         _schedule_scans,
         _remove_snapshots,
-        _remove_pins,
+        _update_pins,
         _refresh_calendars,
         _investigate_scheduled,
         _announce_fixes,
@@ -261,9 +261,8 @@ async def _remove_snapshots(ticker: Ticker) -> None:
         await ticker.database.write(lambda tx: prune.sweep(tx, ticker.clock(), window_of=removal_window.of_patch))
 
 
-async def _remove_pins(ticker: Ticker) -> None:
-    if await ticker.database.read(lambda tx: unpin.find_due(tx, ticker.clock())):
-        await ticker.database.write_background(lambda tx: unpin.sweep(tx, ticker.clock()))
+async def _update_pins(ticker: Ticker) -> None:
+    await unpin.update_due(ticker.database, ticker.clock())
 
 
 async def _roll_up(ticker: Ticker) -> None:

@@ -52,7 +52,7 @@ from nanny_ops.protocol import drain, release_upgrade, repair_wait, rollback
 from nanny_ops.protocol.agents import restart
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP
-from nanny_ops.protocol.pins import MAX_PINS, is_exact
+from nanny_ops.protocol.pins import MAX_PINS, is_exact, is_pattern
 from nanny_ops.protocol.probe import MAX_PROBES
 from nanny_ops.protocol.prune import MAX_SNAPSHOTS
 from nanny_ops.protocol.prune import MAX_TIMEOUT as LONGEST_PRUNE
@@ -130,6 +130,8 @@ def _check_rollback(job: RollbackJob) -> None:
 def _check_unpin(job: UnpinJob) -> None:
     if len(job.keep) > MAX_PINS or not all(map(is_exact, job.keep)) or job.timeout_seconds > MAX_TIMEOUT:
         raise _refusal("The pins to keep or the time limit are out of bounds.")
+    if job.holds and (len(job.holds) > MAX_PINS or not all(map(is_pattern, job.holds))):
+        raise _refusal("The holds to pin are out of bounds.")
 
 
 def _check_script(job: ScriptJob) -> None:
@@ -271,7 +273,9 @@ class Authorizer:
         self._permit(job.kind, HOST if job.vmid is None else str(job.vmid))
         if isinstance(job, RollbackJob):
             self._permit_unsigned(job.kind)
-            return downgrade.bounded_rollback(job, self.policy())
+            return downgrade.bounded_pins(job, self.policy())
+        if isinstance(job, UnpinJob):
+            return downgrade.bounded_pins(job, self.policy())
         if isinstance(job, RebootJob) and job.kernel_trial:  # the daemon's word on the policy does not count
             return replace(job, kernel_trial_refusal=self.policy().refuses_kernel_trials())
         if isinstance(job, PruneJob) and any(item.images for item in job.snapshots) and not self.policy().images:

@@ -49,7 +49,7 @@ echo {_END}
 
 SNAPSHOTS = "Snapshots, which no longer expire:"
 BACKUPS = "Protected backups, which no retention removes:"
-PINS = "apt pins, which still block harmful versions but not newer ones:"
+PINS = "apt pins, which still block harmful versions and all updates of held packages:"
 FILES = "Caches and saved packages:"
 IMAGES = "Docker images that were saved for a downgrade:"
 SETTINGS = "Settings from a release upgrade; without them, only root can use ping:"

@@ -81,7 +81,7 @@ class PackageException:
     retry_at: str | None = None
     #: The command that ends it; empty once it has ended.
     release_command: str = ""
-    #: Whether the nodes have seen a pin of this version on each of its targets, so that their own apt leaves it too.
+    #: Whether the nodes have seen its pin on each of its targets, so that their own apt leaves it too.
     pinned: bool = False
     #: For people, if only some have that pin: the others.
     unpinned_on: str = ""

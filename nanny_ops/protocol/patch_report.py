@@ -397,6 +397,8 @@ class PatchReport:
     downgraded: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] = field(default_factory=list)
     #: The versions that the pin file keeps from the target's own apt, as ``name=version``; null if none was read.
     pins: Annotated[list[Name], MaxLen(MAX_PINS)] | None = None
+    #: The names and patterns of the admin's holds in the pin file, each with whether apt obeys it.
+    pinned_holds: Annotated[dict[Name, bool], MaxLen(MAX_PINS)] = field(default_factory=dict)
     #: What Docker runs in the guest after the job; null if the job has not looked.
     applications: Applications | None = None
     #: With ``update_images``: what happened to the image of each service.

@@ -1,7 +1,10 @@
-"""Pins, which keep harmful versions from a target's own apt. Orders and reports write one as ``name=version``."""
+"""Pins, which keep harmful versions and held packages from a target's own apt.
+
+Orders and reports write the pin of a version as ``name=version``, and that of a hold as its name or pattern.
+"""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Annotated
 
@@ -13,11 +16,13 @@ from nanny_ops.protocol.order import OUTPUT_CAP
 PIN_FILE = "/etc/apt/preferences.d/00-nanny-ops-downgrades"
 MAX_PINS = 1000
 _EXACT = re.compile(r"[a-z0-9][a-z0-9+.-]{0,119}(:[a-z0-9-]{1,16})?=[0-9][A-Za-z0-9.+:~-]{0,99}")
+_PATTERN = re.compile(r"[A-Za-z0-9*?][A-Za-z0-9*?+._:-]{0,254}")
+_HOLD = re.compile(rf"hold ({_PATTERN.pattern}) (pinned|unpinned)")
 
 
 @dataclass(frozen=True, kw_only=True)
 class UnpinRequest:
-    """Request the removal of the pins that no hold needs, from a host or with ``vmid`` from a guest."""
+    """Request that the pins of a host, or with ``vmid`` of a guest, follow the holds; obsolete pins are removed."""
 
     agent_id: Annotated[str, MinLen(1), MaxLen(64)]
     vmid: Annotated[str, MaxLen(64)] | int = ""
@@ -35,12 +40,24 @@ def is_exact(pin: str) -> bool:
     return _EXACT.fullmatch(pin) is not None
 
 
-def as_output(pins: Iterable[str]) -> str:
-    """Return the ``output`` of a rollback or a pin removal: one pin on each line, as many as fit."""
-    text = "".join(f"{pin}\n" for pin in pins)[:OUTPUT_CAP]
+def is_pattern(text: str) -> bool:
+    """Return whether a text is the name or pattern of a hold, and so cannot add a field to apt's preferences."""
+    return _PATTERN.fullmatch(text) is not None
+
+
+def as_output(pins: Iterable[str], holds: Mapping[str, bool] | None = None) -> str:
+    """Return the ``output`` of a rollback or a pin update: one pin or hold on each line, as many as fit."""
+    states = [f"hold {pattern} {'pinned' if is_obeyed else 'unpinned'}" for pattern, is_obeyed in (holds or {}).items()]
+    text = "".join(f"{line}\n" for line in (*states, *pins))[:OUTPUT_CAP]
     return text[: text.rfind("\n") + 1]
 
 
 def from_output(output: str) -> list[str]:
     """Return the pins in such an output, sorted."""
     return sorted(filter(is_exact, output.splitlines()))[:MAX_PINS]
+
+
+def holds_from_output(output: str) -> dict[str, bool]:
+    """Return the holds in such an output, each with whether apt obeys it."""
+    found = [match for line in output.splitlines() if (match := _HOLD.fullmatch(line))]
+    return {match[1]: match[2] == "pinned" for match in found[:MAX_PINS]}

@@ -8,6 +8,7 @@ import sys
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.protocol.pins import PIN_FILE
 from tests.e2e.site import Site
+from tests.integration.control.conftest import sign_in
 from tests.support.containers import need_real_containers
 from tests.support.waiting import until
 
@@ -227,6 +229,41 @@ def test_two_weeks_beside_unattended_upgrades(site: Site) -> None:
     succeed(site, f"snapshot rollback {snapshot['name']} --yes")
     guest.sh("await_boot")
     assert after_own_updates() == "1.0-4"
+
+
+def test_unattended_upgrades_obeys_a_hold_also_for_a_later_version(site: Site) -> None:
+    vmid = site.post.vmid
+    guest = Guest(site.container(vmid))
+
+    def after_own_updates() -> list[str]:
+        guest.sh("apt-get update; unattended-upgrade")
+        return guest.sh("dpkg-query -W -f '${Version} ' libtill-perl shop").split()
+
+    def await_tasks() -> None:
+        until(lambda: all(row["outcome"] for row in site.rows("/api/orders")), "the tasks have ended")
+
+    guest.sh(SHOP)
+    succeed(site, f"patch {vmid} --dry-run")
+    await_tasks()
+    hold = {"package": "sho*", "reason": "Not yet."}
+    with closing(sign_in(site.server, "admin")) as admin:
+        assert admin.post("/api/package-exceptions", json=hold).status_code == 201
+    await_tasks()
+    assert after_own_updates() == ["1.0-2", "1.0-1"]
+    assert "apt too" in succeed(site, "hold list")
+
+    guest.sh(RELEASE, "3", "1;")
+    assert after_own_updates() == ["1.0-2", "1.0-1"], "a version that is published after the pin"
+    succeed(site, f"patch {vmid} --yes")
+    guest.sh("apt-get -y dist-upgrade")
+    assert after_own_updates() == ["1.0-2", "1.0-1"]
+    assert "apt too" in succeed(site, "hold list")
+
+    await_tasks()
+    succeed(site, "hold remove sho*")
+    await_tasks()
+    assert not (guest.container.rootfs / PIN_FILE.lstrip("/")).exists()
+    assert after_own_updates() == ["1.0-2", "1.0-3"]
 
 
 def test_a_search_clears_the_innocent_update_and_keeps_the_guilty_one_back(site: Site) -> None:

@@ -101,6 +101,9 @@ class Guest:
     #: Its pin file, and whether its node may add to that.
     pins: list[str] = field(default_factory=list)
     takes_pins: bool = True
+    #: The holds in its pin file, and whether its agent knows those.
+    holds: dict[str, bool] = field(default_factory=dict)
+    takes_holds: bool = True
     #: The packages that somebody else has pinned in its apt.
     pinned: set[str] = field(default_factory=set)
 
@@ -204,9 +207,10 @@ class PackagedFleet(ScheduledFleet):
             if job.order.kind == "unpin":
                 begun = order_store.find(tx, job.order.id) or job.order  # its start may have changed the list
                 guest.pins = [pin for pin in guest.pins if pin in begun.request["keep"]]
+                guest.holds = dict.fromkeys(begun.request["holds"], True) if guest.takes_holds else {}
             elif job.order.parent_id is None:
                 guest.pins = sorted(f"{name}={number}" for name, number in guest.has.items() if number > 1)
-            done = OrderResult(outcome="ok", output=as_output(guest.pins), claim="c")
+            done = OrderResult(outcome="ok", output=as_output(guest.pins, guest.holds), claim="c")
             order_service.end(tx, agent, job.order.id, done, self.now)
         elif job.kind == "prune":
             names = [item["name"] for item in job.order.request["snapshots"]]
@@ -325,7 +329,7 @@ def _with_pins(guest: Guest, spec: PatchSpec, new: dict[str, int], found: PatchR
         refused = [(one.name, int(one.version)) for one in found.failed_packages()]
         versions = sorted({*held, *refused, *new.items()})
         guest.pins = [f"{name}={number}" for name, number in versions if guest.has.get(name, number) < number]
-    return replace(found, pins=guest.pins or None)
+    return replace(found, pins=guest.pins if guest.pins or guest.holds else None, pinned_holds=guest.holds)
 
 
 def _with_abilities(guest: Guest, spec: PatchSpec, found: PatchReport) -> PatchReport:

@@ -34,7 +34,7 @@ class Rollback(JobOperation[OrderRecord]):
             guards_state=record.spec.get("guards_state") is True,
             is_unattended=record.spec.get("is_urgent") is True,
         )
-        return downgrade.bounded_rollback(job, self._policy)
+        return downgrade.bounded_pins(job, self._policy)
 
     def result(self, order: Order, finding: Finding) -> OrderResult:
         """Return the body that reports a result."""

@@ -159,6 +159,12 @@ def require_downgrades(
         _refuse(agent, reported, f"{refusal} Ask the node's owner, or {instead}.")
 
 
+def allows_downgrades(tx: Tx, agent: Agent, vmid: int | None) -> bool:
+    """Return whether the last reported policy allows downgrades of a target, and with them new apt pins."""
+    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
+    return vmid is not None if reported is None else not refuses_downgrade(_restored(reported), _target(vmid))
+
+
 def allows_rehearsals(tx: Tx, agent: Agent) -> bool:
     """Return whether the agent has reported a policy that allows rehearsals."""
     reported = policy_store.get_last(tx, agent.id, (agent.team_id,))

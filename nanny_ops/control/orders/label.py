@@ -10,7 +10,7 @@ ORDER_LABELS = {
     "update": "Agent update",
     "prune": "Snapshot removal",
     "restart": "Service restart",
-    "unpin": "Pin removal",
+    "unpin": "Pin update",
     "playbook": "Playbook run",
     "readiness": "Readiness check",
 }

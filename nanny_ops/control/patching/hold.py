@@ -31,13 +31,13 @@ from nanny_ops.protocol.text.clock import stamp_optional
 SCOPES: tuple[HoldScope, ...] = ("fleet", "group", "host", "guest")
 
 
-def objects_of(agent: Agent, guest: TaggedGuest | None, target: str) -> dict[str, set[str]]:
+def objects_of(agent: Agent | None, guest: TaggedGuest | None, target: str) -> dict[str, set[str]]:
     """Return for each scope the objects whose exceptions apply to a target."""
-    own = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in agent.tags}
+    own = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in (agent.tags if agent else ())}
     return {
         "fleet": {""},
         "group": own,
-        "host": {agent.id} if target == "host" else set(),
+        "host": {agent.id} if agent and target == "host" else set(),
         "guest": {guest.id} if guest is not None else set(),
     }
 

@@ -57,9 +57,10 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
     if "/" in request.package and image_name.parse(request.package):  # no package has a slash
         request = replace(request, package=image_name.as_package(request.package.removeprefix(image_name.PREFIX)))
     _check(request)
+    team_id = _team(tx, person, request)
     row = HeldPackage(
         id=f"exception-{uuid.uuid4()}",
-        team_id=_team(tx, person, request),
+        team_id=team_id,
         scope=request.scope,
         object=_object(request),
         package=request.package,
@@ -67,11 +68,15 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
         created_by=person.id,
         created_at=now,
         expires_at=_expiry(request.expires_at, now),
+        by_admin=team_id in person.teams_as("admin"),
     )
     hold_store.lock(tx, row.team_id)
     active = hold_store.active(tx, row.team_id, now)
     for earlier in active:
         if IDENTITY(earlier) == IDENTITY(row):
+            if row.by_admin and not earlier.by_admin:
+                hold_store.adopt(tx, earlier.id)
+                return replace(earlier, by_admin=True), False
             return earlier, False
     if len(active) >= MAX_HOLDS:
         raise ValidationFailed(f"package: a team can have {MAX_HOLDS} holds; remove some first.", field="package")

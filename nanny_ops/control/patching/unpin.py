@@ -1,14 +1,14 @@
-"""Orders that remove the apt pins whose search or hold has ended, so that no pin waits for the next patch."""
+"""Orders that pin the holds of admins in apt, and remove the pins that have ended; neither waits for a patch."""
 
-from collections.abc import Collection
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store.agent_store import Agent
-from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
@@ -19,21 +19,23 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import held_versions, pinning, searches, unheld_pins
-from nanny_ops.control.patching.store import observation_store, pin_store
+from nanny_ops.control.patching import hold_pins, status_update
+from nanny_ops.control.patching.failure import held_versions, pinning, searches
+from nanny_ops.control.patching.store import hold_store, observation_store, pin_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import AckAnswer, Outcome
 from nanny_ops.protocol.order import Order, OrderResult
-from nanny_ops.protocol.pins import PIN_FILE, UnpinRequest, from_output
+from nanny_ops.protocol.pins import PIN_FILE, UnpinRequest, from_output, holds_from_output
 from nanny_ops.protocol.text.plural import first_of
 
 #: The author of the orders that the control plane places by itself.
 AUTHOR = "nanny-ops"
 TIMEOUT_SECONDS = 300
+#: Orders of one sweep, which holds the writer; a hold for a large fleet takes several sweeps.
+MAX_AT_ONCE = 200
 #: Pins that a sentence names.
 NAMED = 5
 #: The pause after an order that has failed. It does not divide a day, so that the attempts reach a policy's times.
@@ -42,33 +44,36 @@ RETRY_AFTER = timedelta(hours=5)
 
 @dataclass(frozen=True, kw_only=True)
 class UnpinSpec:
-    """The stored request; all pins that are not in ``keep`` are removed."""
+    """The stored request; all pins that are for neither ``keep`` nor ``holds`` are removed."""
 
     keep: list[str]
+    #: The names and patterns to pin. An agent before 0.10.0 ignores them, and reports no hold.
+    holds: list[str] = field(default_factory=list)
     #: Whether the pins of an open search are kept.
     with_search: bool = False
     timeout_seconds: int = TIMEOUT_SECONDS
 
 
 class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
-    """Removes pins from a host or a guest. An order of a user also removes the pins of a search that is still open."""
+    """Updates the pins of a host or a guest. An order of a user also removes the pins of an open search."""
 
     name = "unpin"
-    noun = "pin removal"
+    noun = "pin update"
     request = UnpinRequest
     lifetime = timedelta(hours=1)
-    uncancellable = "The pins are already being removed."
+    uncancellable = "The pins are already being updated."
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: UnpinRequest, now: datetime) -> Draft:
         """Check the agent, its policy and the guest. Raises Conflict, NotFound, ValidationFailed."""
         target = order_target.find(tx, agent, request.vmid)
         _require_allowed(tx, agent, target.vmid, now)
         if (guest := target.guest) is not None and guest.status == "stopped" and not guest.unknown_since:
-            raise Conflict(f"{guest.name} is stopped, so its pins cannot be removed. Start the guest, and try again.")
+            raise Conflict(f"{guest.name} is stopped, so its pins cannot be changed. Start the guest, and try again.")
         place = TargetId(agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
         is_searching = person.id == AUTHOR and left_alone.exclusion_of(target.guest, now) is None
         keep = pinning.lasting(tx, agent.team_id, place, now, with_search=is_searching)
-        spec = {"keep": keep, "with_search": is_searching, "timeout_seconds": TIMEOUT_SECONDS}
+        holds = hold_pins.wanted_at(tx, agent, target.guest, place, now)
+        spec = {"keep": keep, "holds": holds, "with_search": is_searching, "timeout_seconds": TIMEOUT_SECONDS}
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
 
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
@@ -91,8 +96,14 @@ class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
         """Store the pins that remain."""
         del now
         if order.outcome == Outcome.OK and order.guest_id is None:
-            remaining = pinning.Pins(from_output(result.output), settled=order.request_as(UnpinSpec).keep)
-            pinning.store(tx, status_update.place(tx, order), remaining)
+            spec, place = order.request_as(UnpinSpec), status_update.place(tx, order)
+            remaining = pinning.Pins(
+                from_output(result.output),
+                settled=spec.keep,
+                holds=holds_from_output(result.output),
+                asked=pinning.at(tx, place).asked,
+            )
+            pinning.store(tx, place, remaining)
 
     def is_quiet(self, order: StoredOrder) -> bool:
         """Send no message about an automatic order; the run report lists the security updates that stay pinned."""
@@ -103,29 +114,37 @@ KIND = UnpinKind()
 
 
 def find_due(tx: Tx, now: datetime) -> list[Candidate]:
-    """Return the targets of all teams that have pins to remove, and that can take the order now."""
-    targets = [one for team_id in pin_store.teams(tx) for one in _with_ended_pins(tx, team_id, now)]
+    """Return the targets of all teams whose pins are to change, and that can take the order now."""
+    teams = sorted({*pin_store.teams(tx), *hold_store.teams_with_admins_holds(tx, now)})
+    targets = [one for team_id in teams for one in _with_outdated_pins(tx, team_id, now)]
     busy = {(order.agent_id, order.target) for order in observation_store.open_orders(tx)} if targets else set()
     return [
         target
         for target in targets
         if target.agent and (target.agent.id, target.target) not in busy and not _obstacle(tx, target, now)
-        if (tried_at := pinning.at(tx, target.place).removal_at) is None or now - tried_at >= RETRY_AFTER
     ]
 
 
 def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
-    """Order the removals that are due."""
+    """Order the updates that are due."""
     tx.lock("unpin")  # another control plane may be placing the same orders
-    placed = [_place(tx, target, now) for target in find_due(tx, now)]
+    with tx.together():
+        due = find_due(tx, now)
+    placed = [_place(tx, target, now) for target in due[:MAX_AT_ONCE]]
     return [order for order in placed if isinstance(order, StoredOrder)]
+
+
+async def update_due(database: Database, now: datetime) -> None:
+    """Order the updates that are due; the writer is taken only if there is one."""
+    if await database.read(lambda tx: find_due(tx, now)):
+        await database.write_background(lambda tx: sweep(tx, now))
 
 
 def remove_now(tx: Tx, team_id: str, places: Collection[TargetId], now: datetime) -> str:
     """Order the removal of the pins that have ended on some targets; return sentences on that, empty without any."""
     ordered, staying = [], dict[str, list[str]]()
-    for target in _with_ended_pins(tx, team_id, now):
-        if target.place in places:
+    for subject in _outside_searches(tx, team_id):
+        if (target := subject.target).place in places and _has_ended_pins(tx, team_id, subject, now):
             placed = _obstacle(tx, target, now) or _place(tx, target, now)
             if isinstance(placed, str):
                 staying.setdefault(placed, []).append(target.name)
@@ -156,16 +175,33 @@ def after_exclusion(tx: Tx, guest: Guest, now: datetime) -> str:
     return " ".join(filter(None, sentences))
 
 
-def _with_ended_pins(tx: Tx, team_id: str, now: datetime) -> list[Candidate]:
-    found, targets = [], unheld_pins.targets_with_pins(tx, team_id)
-    # Each step of a search writes the pins itself, and a removal would only delay the next step.
-    searched = searches.running(tx, team_id) if targets else set()
-    for target in (one for one in targets if one.place not in searched):
-        is_searching = left_alone.exclusion_of(target.guest, now) is None
-        lasting = pinning.lasting(tx, team_id, target.place, now, with_search=is_searching)
-        if pinning.at(tx, target.place).outlast(lasting):
-            found.append(target)
-    return found
+def _outside_searches(tx: Tx, team_id: str) -> list[hold_pins.Subject]:
+    # Each step of a search writes the pins itself, and an update would only delay the next step.
+    searched = searches.running(tx, team_id)
+    return [one for one in hold_pins.subjects(tx, team_id) if one.target.place not in searched]
+
+
+def _has_ended_pins(tx: Tx, team_id: str, subject: hold_pins.Subject, now: datetime) -> bool:
+    if not subject.pins.seen:
+        return False
+    is_searching = left_alone.exclusion_of(subject.target.guest, now) is None
+    return subject.pins.outlast(pinning.lasting(tx, team_id, subject.target.place, now, with_search=is_searching))
+
+
+def _with_outdated_pins(tx: Tx, team_id: str, now: datetime) -> Iterator[Candidate]:
+    """Yield the targets that need an order; an order is repeated only after a failure, and after a pause."""
+    for subject in _outside_searches(tx, team_id):
+        if (agent := subject.target.agent) is None:
+            continue
+        pins = subject.pins
+        holds = hold_pins.wanted(tx, agent, subject.target.guest, pins.holds, subject.system, now)
+        is_new = pins.asked != (holds, agent.version)
+        has_failed = pins.removal_at is not None
+        if pins.removal_at is not None and not is_new and now - pins.removal_at < RETRY_AFTER:
+            continue
+        differs = pins.holds != dict.fromkeys(holds, True) or bool(holds and pins.endangered)
+        if (differs and (is_new or has_failed)) or _has_ended_pins(tx, team_id, subject, now):
+            yield subject.target
 
 
 def _obstacle(tx: Tx, target: Candidate, now: datetime) -> str:
@@ -185,7 +221,8 @@ def _obstacle(tx: Tx, target: Candidate, now: datetime) -> str:
 def _place(tx: Tx, target: Candidate, now: datetime) -> StoredOrder | str:
     """Return the new order, or the reason for which it was refused."""
     assert target.agent is not None  # noqa: S101  its absence is an obstacle
-    pinning.store(tx, target.place, replace(pinning.at(tx, target.place), removal_at=now))
+    asked = (hold_pins.wanted_at(tx, target.agent, target.guest, target.place, now), target.agent.version)
+    pinning.store(tx, target.place, replace(pinning.at(tx, target.place), removal_at=now, asked=asked))
     person = Person(AUTHOR, AUTHOR, AUTHOR, is_admin=False, roles={target.agent.team_id: "operator"})
     request = UnpinRequest(agent_id=target.agent.id, vmid=target_key.parse(target.target).in_request)
     try:

@@ -14,7 +14,7 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import hold, hold_admin, unpin
+from nanny_ops.control.patching import hold, hold_admin, hold_pins, unpin
 from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
@@ -188,12 +188,15 @@ def of_user(tx: Tx, row: HeldPackage, now: datetime, reached: hold_admin.Reach |
     """Return the hold of a user with the names of that user and of what it is for."""
     shown = hold_admin.to_response(row, now, reached)
     user = tx.found(("holder", row.created_by), lambda: user_store.get(tx, row.created_by))
+    pinned, unpinned = hold_pins.coverage(tx, row) if shown.active else ([], [])
     return replace(
         shown,
         team_id=row.team_id,
         held_by=user.email if user else "a deleted user",
         applies_to=_applies_to(tx, row),
         release_command=_command(row.id) if shown.active else "",
+        pinned=bool(pinned) and not unpinned,
+        unpinned_on=join_names(unpinned) if pinned else "",
     )
 
 

@@ -355,7 +355,7 @@ class RollbackJob:
 
 @dataclass(frozen=True, kw_only=True)
 class UnpinJob:
-    """The removal of a target's apt pins, except those that are needed for the versions in ``keep``."""
+    """An update of a target's apt pins: only those for the versions in ``keep`` and for the ``holds`` remain."""
 
     kind: ClassVar[str] = "unpin"
     job_id: str
@@ -364,6 +364,10 @@ class UnpinJob:
     timeout_seconds: int
     claim: str = ""
     guest: Literal["lxc", "qemu"] = "lxc"
+    #: The names and patterns of the admin's holds; None leaves their pins as they are.
+    holds: list[str] | None = None
+    #: Whether the node's policy forbids new pins on the target.
+    forbids_pins: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -471,8 +475,10 @@ class JobResult:
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None
     readiness: ReadinessReport | None = None
-    #: The pins that the target has after a rollback or a pin removal.
+    #: The pins that the target has after a rollback or a pin update.
     pins: list[str] = field(default_factory=list)
+    #: After a pin update: as in ``PatchReport``.
+    pinned_holds: dict[str, bool] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)

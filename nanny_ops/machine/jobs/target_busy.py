@@ -33,7 +33,7 @@ _WORK = {
     RestartJob.kind: "restart",
     RollbackJob.kind: "rollback",
     ReadinessJob.kind: "readiness check",
-    UnpinJob.kind: "pin removal",
+    UnpinJob.kind: "pin update",
 }
 
 

@@ -1,4 +1,4 @@
-"""Remove the apt pins that have ended from a target. The job installs nothing, and can be repeated safely."""
+"""Pin the admin's holds on a target, and remove ended pins. The job installs nothing, and can be repeated safely."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -18,13 +18,20 @@ NAMED = 10
 
 
 def unpin(jobs_dir: Path, job: UnpinJob, target: Commands) -> JobResult:
-    """Remove all pins except those that the job keeps, and return the remaining pins in the result."""
+    """Write the pins of the job's holds, remove all others that it does not keep, and return what the file has."""
     warnings: list[str] = []
+    content = Content(keep=job.keep, holds=job.holds, only_keeps_holds=job.forbids_pins)
     try:
-        pins = pin_file.write(target, Content(keep=job.keep), warnings.append)
+        pins, holds = pin_file.write(target, content, warnings.append)
     except MachineError as error:
         return JobResult(outcome=Outcome.SCRIPT_FAILED.value, reason=f"{PIN_FILE} was not changed: {error.message}")
     with suppress(OSError):  # the next update check stores them too
-        Record(jobs_dir, job.vmid).note_seen(pins)
-    reason = f"These pins are still needed: {first_of(pins, NAMED)}." if pins else "No pin of nanny-ops remains."
-    return JobResult(outcome=Outcome.OK.value, reason=" ".join([reason, *warnings]), pins=pins)
+        Record(jobs_dir, job.vmid).note_seen([*pins, *holds])
+    lists = {
+        "These holds are pinned": [one for one in holds if holds[one]],
+        "These holds are not pinned": [one for one in job.holds or () if not holds.get(one)],
+        "These pins are still needed": pins,
+    }
+    told = [f"{title}: {first_of(names, NAMED)}." for title, names in lists.items() if names]
+    reason = " ".join([*(told or ["No pin of nanny-ops remains."]), *warnings])
+    return JobResult(outcome=Outcome.OK.value, reason=reason, pins=pins, pinned_holds=holds)

@@ -30,6 +30,7 @@ kind               further keys
 ``saved_file``     name and old_version of a saved package that is still there; installed: its version now
 ``pin_file``       no further keys: the target has the file of ``patch_scripts/apt_pins.sh``
 ``pinned``         name and version of a pin in that file, which the target's own apt obeys
+``hold``           pattern of a hold in that file; state: pinned if the target's own apt obeys it, else unpinned
 ``offered``        name and version of each update of a package that has several
 ``refused``        text that says why a downgrade has changed nothing
 ``docker``         no further keys: a Docker engine runs, so the agent lists its projects
@@ -64,7 +65,7 @@ from nanny_ops.protocol.patch_report import (
     StaleService,
     System,
 )
-from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
+from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact, is_pattern
 
 #: Prefix of a note.
 MARK = b"nanny-note {"
@@ -154,6 +155,7 @@ class Notes:
     #: Entries ``name=version``; ``pins`` is None without a pin file.
     pins: list[str] | None = None
     offered: list[str] = field(default_factory=list)
+    pinned_holds: dict[str, bool] = field(default_factory=dict)
 
     def recovered(self) -> "Notes":
         """Return the notes as they are once the services that seemed not to start again have come back."""
@@ -335,6 +337,12 @@ def _pinned(notes: Notes, record: Record) -> None:
         _add_version(notes.pins, record)
 
 
+def _hold(notes: Notes, record: Record) -> None:
+    pattern = _text(record, "pattern", NAME)
+    if is_pattern(pattern) and len(notes.pinned_holds) < MAX_PINS:
+        notes.pinned_holds[pattern] = record.get("state") == "pinned"
+
+
 def _offered(notes: Notes, record: Record) -> None:
     _add_version(notes.offered, record)
 
@@ -414,6 +422,7 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "saved_file": _saved_file,
     "pin_file": _pin_file,
     "pinned": _pinned,
+    "hold": _hold,
     "offered": _offered,
     "refused": _refused,
     "docker": _docker,

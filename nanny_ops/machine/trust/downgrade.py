@@ -4,9 +4,10 @@ The daemon asks so that it can refuse early, and the helper asks again, since it
 """
 
 from dataclasses import replace
+from typing import TypeVar
 
 from nanny_ops.machine.interface.plan import HookScript
-from nanny_ops.machine.interface.verbs import RollbackJob, ScriptJob
+from nanny_ops.machine.interface.verbs import RollbackJob, ScriptJob, UnpinJob
 from nanny_ops.machine.trust.policy import HOST, Policy, report
 from nanny_ops.protocol.agents.policy import refuses_downgrade
 
@@ -16,6 +17,7 @@ MARK = b"\n# nanny-ops: downgrade\n"
 STEP_MARK = b"\n# nanny-ops: downgrade-step\n"
 #: Only the job itself gives a script these. A signature covers no arguments, so that holds under every policy.
 _OF_THE_JOB = ("--downgrade", "--save-packages")
+_Pinning = TypeVar("_Pinning", RollbackJob, UnpinJob)
 
 
 def refusal(policy: Policy, job: ScriptJob) -> str:
@@ -36,12 +38,12 @@ def refusal(policy: Policy, job: ScriptJob) -> str:
     return "" if plan.downgrade.restore and not plan.downgrade.packages else _refusal_of_policy(policy, job)
 
 
-def _refusal_of_policy(policy: Policy, job: ScriptJob | RollbackJob) -> str:
+def _refusal_of_policy(policy: Policy, job: ScriptJob | RollbackJob | UnpinJob) -> str:
     return refuses_downgrade(report(policy, ""), HOST if job.vmid is None else str(job.vmid))
 
 
-def bounded_rollback(job: RollbackJob, policy: Policy) -> RollbackJob:
-    """Return a rollback that adds pins only if today's policy allows that, whatever it allowed during the patch."""
+def bounded_pins(job: _Pinning, policy: Policy) -> _Pinning:
+    """Return a job that adds pins only if today's policy allows that, whatever it allowed during a patch."""
     return replace(job, forbids_pins=bool(_refusal_of_policy(policy, job)))
 
 

@@ -117,7 +117,16 @@ class Guest(System):
 
     def pin(self, *add: str, keep: Sequence[str] = ()) -> list[str]:
         self.warnings.clear()
-        return sorted(pin_file.write(self, Content(add=list(add), keep=list(keep)), self.warnings.append))
+        return sorted(pin_file.write(self, Content(add=list(add), keep=list(keep)), self.warnings.append).pins)
+
+    def hold(self, *patterns: str, may_add: bool = True) -> dict[str, bool]:
+        self.warnings.clear()
+        content = Content(holds=list(patterns), only_keeps_holds=not may_add)
+        return pin_file.write(self, content, self.warnings.append).holds
+
+    def scan_holds(self) -> dict[str, str]:
+        said = notes(self.run(f": >versions; {DRY_RUN}; report_pins"))
+        return {note["pattern"]: note["state"] for note in said if note["kind"] == "hold"}
 
     def end_patch(self, before: str = ":") -> list[str]:
         """Run the part of the patch script that reports the pins, and return the pins."""
@@ -328,3 +337,65 @@ def test_the_pins_are_listed_with_a_warning_if_apt_cannot_confirm_them(shop: Gue
     shop.pin("app=2")
     assert shop.end_patch(failing(shop, "apt-cache", "policy")) == ["app=2", "lib=2"]
     assert "unknown whether apt obeys" in shop.warnings[-1]
+
+
+def test_a_hold_bars_later_versions_until_it_ends(guest: Guest, awk: Path) -> None:
+    guest.path = f"{awk}:{guest.path}"
+    guest.has("app 1", "libc++ 1", "libcc 1", "tool 1")
+    guest.offer()
+    assert guest.hold("a?p*", "libc++", "absent") == {"a?p*": True, "libc++": True, "absent": True}
+    guest.offer("app 2", "app-extra 1", "libc++ 2", "libcc 2", "tool 2")
+    assert guest.full_upgrade() == ["Inst libcc", "Inst tool"]
+    assert "Inst app-extra" in guest.apt("-s", "install", "app", "app-extra")
+    assert guest.hold() == {}
+    assert not guest.file.exists()
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_a_full_upgrade_removes_nothing_after_a_hold(guest: Guest, case: str) -> None:
+    installed, offered, requested, _ = CASES[case]
+    name = requested.partition("=")[0]
+    guest.has(*installed, "tool 1")
+    guest.offer()
+    guest.offer(*offered, "tool 2", refresh=False)
+    assert guest.hold(name) == {name: True}
+    guest.apt("update")
+    assert guest.full_upgrade() == ["Inst tool"]
+
+
+def test_a_later_release_of_the_held_source_removes_nothing(guest: Guest) -> None:
+    guest.has(*SAMBA)
+    guest.offer()
+    guest.hold("samba-modules")
+    guest.offer(*NEW_SAMBA)
+    assert guest.full_upgrade() == []
+
+
+def test_patches_rollbacks_and_downgrades_keep_the_pin_of_a_hold(shop: Guest) -> None:
+    shop.hold("app")
+    assert shop.pin("tool=2") == shop.end_patch() == ["lib=2", "tool=2"]
+    assert shop.pin() == ["lib=2"]
+    shop.run("echo tool=2=1= >requested; pin_downgrades")
+    assert (shop.scan_holds(), shop.full_upgrade()) == ({"app": "pinned"}, [])
+
+
+def test_a_package_that_is_installed_later_is_reported_as_unpinned_until_the_next_write(guest: Guest) -> None:
+    guest.has("tool 1")
+    guest.offer("app 2")
+    guest.hold("app")
+    guest.has("app 1")
+    assert guest.scan_holds() == {"app": "unpinned"}
+    guest.end_patch()
+    assert (guest.scan_holds(), guest.full_upgrade()) == ({"app": "pinned"}, [])
+
+
+@pytest.mark.parametrize("preferred", ["app", "lib"])
+def test_a_hold_that_is_overridden_or_dangerous_is_reported_as_unpinned(shop: Guest, preferred: str) -> None:
+    (shop.file.parent / "00-backports").write_text(_record(preferred, "*", 900))
+    assert shop.hold("app", "tool") == {"app": False, "tool": True}
+    assert shop.full_upgrade() == ["Inst app", "Inst lib"]
+
+
+def test_without_permission_a_hold_stays_or_goes_and_none_is_added(shop: Guest) -> None:
+    shop.hold("app", "lib")
+    assert shop.hold("lib", "tool", may_add=False) == {"lib": True}

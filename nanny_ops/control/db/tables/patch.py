@@ -1,6 +1,6 @@
 """Tables around patch orders: batches, held packages, paused nodes, patch status, events of orders."""
 
-from sqlalchemy import JSON, Column, ForeignKey, Index, Integer, String, Table, Text
+from sqlalchemy import JSON, Boolean, Column, ForeignKey, Index, Integer, String, Table, Text, false
 
 from nanny_ops.control.db.columns import Id, Instant, Sequence, instants, metadata
 from nanny_ops.control.db.columns import team as team_column
@@ -35,6 +35,7 @@ package_exceptions = Table(
     Column("created_by", Id, nullable=False),
     Column("created_at", Instant, nullable=False),
     *instants("expires_at", "removed_at"),
+    Column("by_admin", Boolean, nullable=False, server_default=false()),
     Index("ix_package_exceptions_team_id_scope", "team_id", "scope"),
 )
 

@@ -8,7 +8,7 @@ _NOUNS = {
     "update": "agent update",
     "prune": "snapshot removal",
     "restart": "service restart",
-    "unpin": "pin removal",
+    "unpin": "pin update",
     "drain": "maintenance step",
     "readiness": "readiness check",
 }

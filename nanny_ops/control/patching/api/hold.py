@@ -9,12 +9,13 @@ from fastapi import Body, Query, Response
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.patching import hold_admin, hold_pins, unpin
 from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, ProposedHold
+from nanny_ops.protocol.package_name import is_for_package_manager
 
 router = Router(prefix="/api/package-exceptions", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
@@ -47,13 +48,18 @@ async def create_package_exception(
     control: Control,
     response: Response,
 ) -> PackageException:
-    """Hold a package back in all future tasks and those that have not started. Needs the role operator."""
+    """Hold a package back in all future tasks and those that have not started. Needs the role operator.
+
+    The hold of an admin is also pinned in the own apt of its targets.
+    """
     now = control.clock()
     row, new = await control.database.write(lambda tx: hold_admin.add(tx, person, body, now))
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/package-exceptions/{row.id}"
     hint = await control.database.read(lambda tx: hold_admin.hint(tx, row))
-    return replace(await with_reach(control, row, now), hint=hint)
+    if not row.by_admin and is_for_package_manager(row.package):
+        hint = f"{hint} {hold_pins.ONLY_BY_ADMINS}".strip()
+    return replace(await after_change(control, row, now), hint=hint)
 
 
 @router.get("")
@@ -103,7 +109,7 @@ async def delete_package_exception(exception_id: str, person: AsPerson, control:
     """
     now = control.clock()
     ended = await control.database.write(lambda tx: hold_list.release(tx, person, exception_id, now))
-    return await with_reach(control, ended, now) if isinstance(ended, HeldPackage) else ended
+    return await after_change(control, ended, now) if isinstance(ended, HeldPackage) else ended
 
 
 @router.delete("/{exception_id}/targets/{target_id}", responses=MISSING)
@@ -115,6 +121,11 @@ async def release_suspect_for_target(
     return await control.database.write(lambda tx: hold_list.release_for(tx, person, exception_id, target_id, now))
 
 
-async def with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
-    """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
+async def after_change(control: State, row: HeldPackage, now: datetime) -> PackageException:
+    """Order the pin updates for a change, and add the orders that it affects.
+
+    This reads all open patches, so it must not block writes.
+    """
+    if row.by_admin:
+        await unpin.update_due(control.database, now)
     return await control.database.read(lambda tx: hold_list.of_user(tx, row, now, hold_admin.reach(tx, row, now)))

@@ -31,12 +31,16 @@ class Pins:
     seen: list[str] = field(default_factory=list)
     #: What the patch was asked for that has left these; None if they have come or gone in another way.
     ordered: list[str] | None = None
-    #: The versions for which a patch or a pin removal has left these pins; None if the pins have another origin.
+    #: The versions for which a patch or a pin update has left these pins; None if the pins have another origin.
     settled: list[str] | None = None
-    #: When their removal was ordered, until that has succeeded.
+    #: When their update was ordered, until that has succeeded.
     removal_at: datetime | None = None
     #: The packages that a full upgrade would remove because of these pins, as the last dry run has listed them.
     endangered: str = ""
+    #: The names and patterns of the holds in the pin file, each with whether apt obeys it.
+    holds: dict[str, bool] = field(default_factory=dict)
+    #: The holds of the last pin update and the version of its agent; another update with the same ones gives the same.
+    asked: tuple[list[str], str] | None = None
 
     def outlast(self, lasting: Collection[str]) -> bool:
         """Return whether a removal that keeps only the ``lasting`` versions may change the pins.
@@ -130,18 +134,21 @@ def remember(tx: Tx, place: TargetId, spec: PatchSpec, report: PatchReport | Non
         return
     if (status := patch_status_store.find(tx, *place)) is None:
         return
-    before, pins = _of(status), Pins(sorted(report.pins or ()))
+    before, pins = _of(status), Pins(sorted(report.pins or ()), holds=report.pinned_holds)
     if spec.pins_on_node is not None and (spec.pins or pins.seen) and not report.rolled_back:
         # The job itself pins what it has downgraded and what dpkg has refused.
         own = set(_as_pins(failure_history.of(status).held)).intersection(pins.seen)
         names = {pin.split("=")[0] for pin in pins.seen}
         settled = {pin for pin in spec.pins_on_node if pin.split("=")[0] in names} | own
-        pins = replace(pins, ordered=spec.pins or None, settled=sorted(settled))
+        pins = replace(pins, ordered=spec.pins if pins.holds else spec.pins or None, settled=sorted(settled))
     elif pins.seen == before.seen:
-        pins = before
+        pins = replace(before, holds=pins.holds)
     if not report.rolled_back:
         pins = replace(pins, endangered=", ".join(caution.subject for caution in report.cautions_of(PIN_REMOVES)))
-    store(tx, place, pins)
+    is_as_left = pins.holds == before.holds and not pins.endangered
+    # A failed update is repeated by its ``removal_at``, or else because nothing was asked.
+    is_answered = is_as_left and pins.removal_at == before.removal_at
+    store(tx, place, replace(pins, asked=before.asked if is_answered else None))
 
 
 def at(tx: Tx, place: TargetId) -> Pins:

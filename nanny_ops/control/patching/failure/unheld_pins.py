@@ -72,7 +72,7 @@ def _of_team(tx: Tx, team_id: str) -> Iterator[UnheldPins]:
 
 def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
     pins = pinning.at(tx, target.place)
-    if pins.settled and not pins.outlast(pinning.bound_to_holds(tx, team_id, target.place)):
+    if (pins.settled or pins.holds) and not pins.outlast(pinning.bound_to_holds(tx, team_id, target.place)):
         return ENDS_WITH_OTHER_HOLD
     named = naming.of_target(tx, team_id, target.place, target.name)
     if target.agent is None or UNPIN not in target.agent.features:

@@ -84,7 +84,7 @@ async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
     ended = await control.database.write(
         lambda tx: hold_list.release(tx, visit.person, exception_id, now, with_siblings=True)
     )
-    shown = ended if isinstance(ended, PackageException) else await hold_api.with_reach(control, ended, now)
+    shown = ended if isinstance(ended, PackageException) else await hold_api.after_change(control, ended, now)
     return visit.back(_notice(shown, "released"))
 
 

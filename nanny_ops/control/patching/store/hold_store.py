@@ -39,6 +39,8 @@ class HeldPackage:
     created_at: datetime
     expires_at: datetime | None = None
     removed_at: datetime | None = None
+    #: Whether an admin of the team has added it.
+    by_admin: bool = False
 
 
 @dataclass(frozen=True)
@@ -100,6 +102,17 @@ def active(tx: Tx, team_id: str, now: datetime) -> list[HeldPackage]:
 def _read_active(tx: Tx, team_id: str, now: datetime) -> list[HeldPackage]:
     found = tx.connection.execute(_ACTIVE_OF_TEAM, {"team": team_id, "now": now})
     return [HeldPackage(**row._mapping) for row in found]
+
+
+def teams_with_admins_holds(tx: Tx, now: datetime) -> list[str]:
+    """Return the teams in which an exception of an admin is in effect."""
+    query = select(rows.c.team_id).where(rows.c.by_admin, _active(now)).distinct()
+    return list(tx.connection.execute(query).scalars())
+
+
+def adopt(tx: Tx, key: str) -> None:
+    """Mark an exception as added by an admin."""
+    tx.connection.execute(update(rows).where(rows.c.id == key).values(by_admin=True))
 
 
 def remove(tx: Tx, key: str, now: datetime) -> None:

@@ -1,5 +1,7 @@
 """The pins that were last seen on the targets of a team."""
 
+from typing import Any
+
 from sqlalchemy import select
 
 from nanny_ops.control.db.database import Tx
@@ -12,7 +14,8 @@ KEY = "pins"
 
 def teams(tx: Tx) -> list[str]:
     """Return the teams that have a target with pins."""
-    query = select(upkeep.c.team_id).where(upkeep.c.body[KEY, "seen", 0].as_string().is_not(None)).distinct()
+    has_versions = upkeep.c.body[KEY, "seen", 0].as_string().is_not(None)
+    query = select(upkeep.c.team_id).where(has_versions | (upkeep.c.body[KEY, "holds"].as_string() != "{}")).distinct()
     return list(tx.connection.execute(query).scalars())
 
 
@@ -22,3 +25,10 @@ def seen(tx: Tx, team_id: str) -> dict[TargetId, set[str]]:
     query = select(upkeep.c.scope, upkeep.c.target, stored)
     rows = tx.connection.execute(query.where(upkeep.c.team_id == team_id, stored.as_string().is_not(None)))
     return {TargetId(scope, target): set(pins["seen"]) for scope, target, pins in rows if pins["seen"]}
+
+
+def with_systems(tx: Tx, team_id: str) -> dict[TargetId, tuple[dict[str, Any], str]]:
+    """Return the stored pins of each checked target, and the ID of its distribution."""
+    columns = (upkeep.c.scope, upkeep.c.target, upkeep.c.body[KEY], upkeep.c.body["system", "id"].as_string())
+    rows = tx.connection.execute(select(*columns).where(upkeep.c.team_id == team_id))
+    return {TargetId(scope, target): (pins or {}, system or "") for scope, target, pins, system in rows}

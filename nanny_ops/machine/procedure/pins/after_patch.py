@@ -1,8 +1,8 @@
 """Choose and write the pins at the end of a patch job, which is after its rollback.
 
-An order names the held versions. It gets a new pin only for a version that this job has seen offered, so no order can
+An order names the held versions. It gets a new pin only for a version that this job has seen offered, so no patch can
 keep a future fix away. A rollback pins all that it has undone: none of that is cleared yet. The control plane
-removes those pins when the search for the faulty update ends.
+removes those pins when the search for the faulty update ends. The admin's holds stay in the file as they are.
 """
 
 from collections.abc import Sequence
@@ -49,7 +49,7 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
         content = chosen(plan, notes, [*harmful, *installed] if facts.rolled_back and not is_acquitted else harmful)
         if content.add or notes.pins is not None:  # else there is nothing to write, and a call takes a second
             try:
-                pins = pin_file.write(context.target, content, context.notes.append)
+                pins = pin_file.write(context.target, content, context.notes.append).pins
             except MachineError as error:
                 context.notes.append(pin_file.failure(error))
     undone = set(installed).intersection(pins or ())
@@ -62,7 +62,7 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
     record = Record(context.directory.parent, context.job.vmid)
     try:
         if pins is not None or (notes.installed is not None and not facts.rolled_back):  # else it has not looked
-            record.note_seen(pins or [])
+            record.note_seen([*(pins or ()), *notes.pinned_holds])
         if plan is not None and facts.snapshot and installed and not facts.rolled_back:
             record.add_patch(context.job.job_id, chosen(plan, notes, [*harmful, *installed]))
     except OSError as error:

@@ -42,7 +42,7 @@ def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pac
         content = Content(keep=[*content.keep, *content.add])
     warnings: list[str] = []
     try:
-        pins = _when_ready(lambda: pin_file.write(inside(), content, warnings.append), pace)
+        pins = _when_ready(lambda: pin_file.write(inside(), content, warnings.append).pins, pace)
     except MachineError as error:
         return Settled([], pin_file.failure(error))
     with suppress(OSError):  # the check that follows each rollback stores them too

@@ -3,12 +3,13 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import PurePath
+from typing import NamedTuple
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.target_query import Commands
 from nanny_ops.patch_scripts.assembled import FOLDER, compact
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.pins import MAX_PINS, PIN_FILE, is_exact
+from nanny_ops.protocol.pins import MAX_PINS, PIN_FILE, holds_from_output, is_exact, is_pattern
 
 #: Enough for the script's 45 seconds of ``apt-get update``, and for its simulations on a slow guest.
 SECONDS = 180
@@ -28,26 +29,41 @@ trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 chmod 755 "$work"
 pin_warning() {{ printf '{_WARNING}%s\\n' "$1"; }}
-set_pins "$@" && effective_pins
+set_pins "$@" && effective_pins && obeyed=$(effective_holds) && printf '%s\\n' "$obeyed" | sed 's/^./hold &/'
 """
 
 
 @dataclass(frozen=True, kw_only=True)
 class Content:
-    """What the file is to have; ``set_pins`` in the script explains the three kinds."""
+    """What the file is to have; ``set_pins`` in the script explains the kinds."""
 
     add: list[str] = field(default_factory=list)
     keep: list[str] = field(default_factory=list)
     offered: list[str] = field(default_factory=list)
+    #: The patterns of the holds; None leaves those of the file.
+    holds: list[str] | None = None
+    #: Whether a hold that the file does not have yet is left out.
+    only_keeps_holds: bool = False
 
     def arguments(self) -> list[str]:
         """Return the arguments of ``set_pins``, the most important first."""
         kinds = {"keep": self.keep, "add": self.add, "offered": self.offered}
-        return [f"{kind}={pin}" for kind, pins in kinds.items() for pin in dict.fromkeys(pins) if is_exact(pin)]
+        exact = [f"{kind}={pin}" for kind, pins in kinds.items() for pin in dict.fromkeys(pins) if is_exact(pin)]
+        if self.holds is None:
+            return exact
+        kind = "keep-hold" if self.only_keeps_holds else "hold"
+        return ["holds", *exact, *(f"{kind}={one}" for one in dict.fromkeys(self.holds) if is_pattern(one))]
 
 
-def write(target: Commands, content: Content, warn: Callable[[str], None] = lambda _: None) -> list[str]:
-    """Write as many pins as one call takes, and return those that apt then obeys. Raises MachineError.
+class Written(NamedTuple):
+    """The pins of versions that apt obeys, and the holds of the file, each with whether apt obeys it."""
+
+    pins: list[str]
+    holds: dict[str, bool]
+
+
+def write(target: Commands, content: Content, warn: Callable[[str], None] = lambda _: None) -> Written:
+    """Write as many pins as one call takes, and return what the file then has. Raises MachineError.
 
     The result includes the protective pins, which keep a full upgrade from removing packages. ``warn`` gets a message
     about protective pins, about pins that were too dangerous to write, and about pins that could not be checked.
@@ -65,7 +81,8 @@ def write(target: Commands, content: Content, warn: Callable[[str], None] = lamb
     lines = result.stdout.decode("utf-8", "replace").splitlines()
     for warning in [line for line in lines if line.startswith(_WARNING)][:MAX_WARNINGS]:
         warn(plain(warning.removeprefix(_WARNING)[:MAX_WARNING_LENGTH]))
-    return list(filter(is_exact, (line.replace(" ", "=") for line in lines)))[:MAX_PINS]
+    pins = list(filter(is_exact, (line.replace(" ", "=") for line in lines)))[:MAX_PINS]
+    return Written(pins, holds_from_output("\n".join(lines)))
 
 
 def _script() -> str:

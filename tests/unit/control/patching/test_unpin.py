@@ -23,19 +23,21 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.notifications import event_text, message
 from nanny_ops.control.orders import order_service
-from nanny_ops.control.patching import unpin
+from nanny_ops.control.patching import hold_admin, unpin
 from nanny_ops.control.patching.failure import pinning
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_report import PIN_REMOVES, Caution, PatchReport
 from nanny_ops.protocol.pins import PIN_FILE
 from nanny_ops.protocol.report import as_text
 from tests.fakes.packaged_fleet import PackagedFleet
-from tests.fakes.simulated_fleet import TEAM
+from tests.fakes.simulated_fleet import PERSON, TEAM
 from tests.unit.control.schedules.site import DAY
 
 BOTH = ["cart=2", "libssl=2"]
@@ -320,3 +322,18 @@ def test_the_pin_of_a_security_update_that_is_confirmed_as_faulty_adds_no_item(s
     sim.run(6 * 3600)
     assert "Security updates pinned" not in sim.morning_report()
     assert pins_after_sweep(sim) == ["libssl=2"]
+
+
+def test_an_excluded_guest_gets_the_pin_only_of_a_hold_that_names_it(sim: PackagedFleet) -> None:
+    sim.check()
+    said("guest exclude shop")
+    assert "have an admin add it" in said("hold add cart --guest shop --reason Later")
+    (named,) = sim.database.read_now(lambda tx: hold_store.active(tx, TEAM, sim.now))
+    admin = replace(PERSON, roles={TEAM: "admin"})
+    for request in (
+        ExceptionRequest(package="libssl", reason="Later"),
+        ExceptionRequest(package="cart", reason="Later", scope="guest", guest_id=named.object),
+    ):
+        sim.database.write_now(partial(hold_admin.add, person=admin, request=request, now=sim.now))
+    pins_after_sweep(sim)
+    assert (sim.guests["shop"].holds, sim.guests["wiki"].holds) == ({"cart": True}, {"libssl": True})

@@ -49,7 +49,7 @@ def test_rollback_adds_pins_only_if_the_current_policy_allows_downgrades(
 ) -> None:
     guest.order(undone=["app=2"])
     Record(tmp_path / "jobs", 100).add_patch("p", Content(add=["app=2", "web=2"]))
-    job = downgrade.bounded_rollback(replace(ROLLBACK, forbids_pins=downgrades), Policy(downgrades=downgrades))
+    job = downgrade.bounded_pins(replace(ROLLBACK, forbids_pins=downgrades), Policy(downgrades=downgrades))
     settled = after_rollback.settle(tmp_path / "jobs", job, lambda: guest, Pace())
     assert (settled.pins, after_rollback.FORBIDDEN in settled.remark) == (pins, not downgrades)
 
@@ -80,7 +80,7 @@ def test_agent_removes_pins_only_where_the_policy_allows_a_patch(
     assert (outcome, [job.keep for job in bench.machine.started]) == expected
 
 
-@pytest.mark.parametrize("spec", [{}, {"keep": "app=2"}, {"keep": ["app=*"]}])
+@pytest.mark.parametrize("spec", [{}, {"keep": "app=2"}, {"keep": ["app=*"]}, {"keep": [], "holds": ["a b"]}])
 def test_agent_refuses_a_malformed_list_of_pins(tmp_path: Path, spec: dict[str, object]) -> None:
     assert Bench(tmp_path, Policy()).run(ORDER | {"kind": "unpin", "spec": spec})["outcome"] == "refused"
 
@@ -88,3 +88,18 @@ def test_agent_refuses_a_malformed_list_of_pins(tmp_path: Path, spec: dict[str, 
 def test_helper_refuses_a_pattern_among_the_pins() -> None:
     with pytest.raises(VerbRefused, match="pins to keep"):
         check_shape(replace(JOB, keep=["*=1"]))
+
+
+@pytest.mark.parametrize(
+    ("vmid", "downgrades", "holds"), [(100, True, {"w*": True}), (100, False, {}), (None, True, {})]
+)
+def test_a_hold_is_pinned_only_where_the_policy_allows_downgrades(
+    guest: Guest, tmp_path: Path, vmid: int | None, downgrades: bool, holds: dict[str, bool]
+) -> None:
+    job = downgrade.bounded_pins(replace(JOB, vmid=vmid, holds=["w*"]), Policy(downgrades=downgrades))
+    assert (unpin(tmp_path / "jobs", job, guest).pinned_holds, guest.file.exists()) == (holds, bool(holds))
+
+
+def test_helper_refuses_a_hold_that_is_no_pattern() -> None:
+    with pytest.raises(VerbRefused, match="holds to pin"):
+        check_shape(replace(JOB, holds=["app\nPin: release *"]))

@@ -45,7 +45,7 @@ class Guest(System):
         return run(argv, timeout=seconds, env=self.environment())
 
     def order(self, *held: str, seen: Notes = SEEN, may_add: bool = True, undone: Sequence[str] = ()) -> list[str]:
-        return pin_file.write(self, chosen(PinPlan(held=list(held), may_add=may_add), seen, undone))
+        return pin_file.write(self, chosen(PinPlan(held=list(held), may_add=may_add), seen, undone)).pins
 
 
 @pytest.fixture
