@@ -21,7 +21,7 @@ def test_existing_holds_of_admins_and_deleted_users_count_as_an_admins(database,
     with database.engine.begin() as connection:
         config = schema._config()
         config.attributes["connection"] = connection
-        command.downgrade(config, "0063")
+        command.downgrade(config, "0064")
     schema.upgrade(database)
     found = database.read_now(lambda tx: hold_store.active(tx, TEAM, now))
     assert {row.id: row.by_admin for row in found} == {"root": True, "admin": True, "deleted": True, "operator": False}
