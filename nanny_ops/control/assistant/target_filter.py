@@ -7,6 +7,7 @@ from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target, missing
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.logic import nested_pool
 
 Name = Annotated[str, Field(min_length=1, max_length=255, pattern=r"^[^\x00-\x1f]*$")]
 Names = Annotated[list[Name], Field(max_length=100)]
@@ -20,7 +21,7 @@ _LABELS: dict[str, Callable[[Target], Collection[str]]] = {
     "node": lambda target: (target.node.lower(),),
     "cluster": lambda target: (target.cluster.lower(),),
     "tag": lambda target: target.tags,
-    "pool": lambda target: (str(target.body.get("pool") or "").lower(),),
+    "pool": lambda target: nested_pool.with_parents(str(target.body.get("pool") or "").lower()),
 }
 
 

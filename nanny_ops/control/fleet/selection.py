@@ -20,6 +20,7 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
+from nanny_ops.protocol.logic import nested_pool
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
 
@@ -75,6 +76,11 @@ class Candidate:
         if self.guest is not None:
             return tags(self.guest.tags)
         return [tag.lower() for tag in self.agent.tags] if self.agent else []
+
+    @property
+    def pools(self) -> Collection[str]:
+        """Return its pool, and the pools in which that one is nested."""
+        return nested_pool.with_parents(self.guest.pool) if self.guest else []
 
     @property
     def os(self) -> Collection[str]:
@@ -271,9 +277,10 @@ def _candidates(
 
 def _narrow(guests: list[GuestSummary], wanted: Select) -> list[GuestSummary]:
     """Drop guests that cannot match: building a candidate of each takes most of the time of a small selection."""
-    for name, values in {"node": wanted.nodes, "pool": wanted.pools}.items():
-        if allowed := set(values):
-            guests = [guest for guest in guests if getattr(guest, name) in allowed]
+    if nodes := set(wanted.nodes):
+        guests = [guest for guest in guests if guest.node in nodes]
+    if pools := set(wanted.pools):
+        guests = [guest for guest in guests if pools.intersection(nested_pool.with_parents(guest.pool))]
     if wanted.tags:
         word = re.compile("|".join(re.escape(tag.lower()) for tag in wanted.tags))
         guests = [guest for guest in guests if word.search(guest.tags.lower())]
@@ -344,7 +351,7 @@ def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Itera
     if wanted.tags:
         yield bool(set(candidate.tags).intersection(tag.lower() for tag in wanted.tags))
     if wanted.pools:
-        yield candidate.guest is not None and candidate.guest.pool in wanted.pools
+        yield bool(set(candidate.pools).intersection(wanted.pools))
     if wanted.nodes:
         yield candidate.node in wanted.nodes
     if wanted.clusters:

@@ -15,7 +15,7 @@ FIELDS: dict[str, tuple[str, Callable[[Candidate], Iterable[str]]]] = {
     "tags": ("tag", lambda target: target.tags),
     "names": ("name", lambda target: [target.name.lower()]),
     "vmids": ("number", lambda target: [str(target.guest.vmid)] if target.guest else []),
-    "pools": ("pool", lambda target: [target.guest.pool] if target.guest and target.guest.pool else []),
+    "pools": ("pool", lambda target: target.pools),
     "nodes": ("node", lambda target: [target.node]),
     "clusters": ("cluster", lambda target: target.cluster),
     "os": ("system", lambda target: target.os),

@@ -178,7 +178,7 @@ def list_guests(
     kind: Annotated[str, choice(get_args(GuestKind), "Only this kind")] = "",
     status: Annotated[str, choice(get_args(GuestStatus), "Only with this status, such as running or stopped")] = "",
     tag: Annotated[str, typer.Option(help="Only with this tag.")] = "",
-    pool: Annotated[str, typer.Option(help="Only in this pool.")] = "",
+    pool: Annotated[str, typer.Option(help="Only in this pool and its nested pools.")] = "",
     lock: Annotated[str, typer.Option(help="Only with this lock, such as backup or migrate.")] = "",
     fact: Fact = "",
     gone: Gone = False,

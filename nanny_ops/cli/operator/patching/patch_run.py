@@ -78,7 +78,7 @@ class RawOptions:
         Words, typer.Option(help="By name; 'web*' is a pattern.", hidden=True, rich_help_panel=TARGETS_PANEL)
     ] = None
     tag: Annotated[Words, typer.Option(help="With a tag.", rich_help_panel=TARGETS_PANEL)] = None
-    pool: Annotated[Words, typer.Option(help="In a pool.", rich_help_panel=TARGETS_PANEL)] = None
+    pool: Annotated[Words, typer.Option(help="In a pool or its nested pools.", rich_help_panel=TARGETS_PANEL)] = None
     node: Annotated[Words, typer.Option(help="The guests on a node, not the node.", rich_help_panel=TARGETS_PANEL)] = (
         None
     )
@@ -112,7 +112,7 @@ class RawOptions:
         Words, typer.Option(help="Exclude by name.", hidden=True, rich_help_panel=TARGETS_PANEL)
     ] = None
     exclude_tag: Annotated[Words, typer.Option(help="Exclude by tag.", rich_help_panel=TARGETS_PANEL)] = None
-    exclude_pool: Annotated[Words, typer.Option(help="Exclude by pool.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_pool: Annotated[Words, typer.Option(help="Exclude a pool and its nested pools.", rich_help_panel=TARGETS_PANEL)] = None
     exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=TARGETS_PANEL)] = None
     exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
     include_held: Annotated[

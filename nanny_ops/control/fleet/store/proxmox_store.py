@@ -35,6 +35,7 @@ from nanny_ops.control.agents.store.reporting_agents_store import is_unreported
 from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.db.tables.proxmox import clusters, facts, guests, nodes
 from nanny_ops.control.db.transaction import Tx, total_of
+from nanny_ops.protocol.logic import nested_pool
 
 Condition = ColumnElement[bool]
 #: PostgreSQL advisory lock for writing reports, so that two processes never insert the same object twice.
@@ -338,7 +339,7 @@ def names(tx: Tx, teams: Collection[str], noun: str) -> dict[str, str]:
 def matching_guests(teams: Collection[str], wanted: GuestFilter) -> Condition:
     """Return the condition of a filter."""
     chosen: Condition = guests.c.team_id.in_(teams) & (guests.c.vmid.in_(wanted.vmids) if wanted.vmids else true())
-    for name in ("node", "kind", "vmid", "pool", "lock", "template"):
+    for name in ("node", "kind", "vmid", "lock", "template"):
         if (value := getattr(wanted, name)) not in ("", None):
             chosen &= guests.c[name] == value
     if wanted.status == "unknown":
@@ -350,6 +351,10 @@ def matching_guests(teams: Collection[str], wanted: GuestFilter) -> Condition:
         chosen &= _has_fact(guests, named, wanted.fact, ("guest", "guests", "rights", "resources"), OTHER_KIND)
     if wanted.cluster:
         chosen &= _in_cluster(guests, wanted.cluster)
+    if wanted.pool:
+        # The test of nested_pool.with_parents in SQL. LIKE would ignore the case on SQLite.
+        prefix = wanted.pool + nested_pool.SEPARATOR
+        chosen &= func.substr(guests.c.pool + nested_pool.SEPARATOR, 1, len(prefix)) == prefix
     if wanted.name:
         chosen &= guests.c.name.icontains(wanted.name, autoescape=True)
     if wanted.tag:

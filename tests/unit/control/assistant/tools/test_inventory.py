@@ -32,3 +32,13 @@ def test_one_guest_is_described(known: Site) -> None:
 )
 def test_config_check_finds_guests_by_setting(known: Site, setting: str, names: str) -> None:
     assert known.call("config_check", setting=setting).subjects == names.split()
+
+
+@pytest.mark.parametrize(("pool", "names"), [("prod", {"web1", "web2"}), ("prod/shop", {"web2"})])
+async def test_a_pool_includes_its_nested_pools(site: Site, pool: str, names: set[str]) -> None:
+    pools = {"web1": "prod/blog", "web2": "prod/shop", "db1": "production-copy"}
+    for name, own in pools.items():
+        site.change(guests, name, pool=own, body={"pool": own})
+    assert {row["name"] for row in site.call("inventory_search", pools=[pool]).rows} == names
+    answer = await site.answer(f"Which guests are in the pool {pool}?")
+    assert {name for name in pools if name in answer} == names

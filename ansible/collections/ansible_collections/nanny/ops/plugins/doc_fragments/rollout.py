@@ -57,7 +57,7 @@ options:
         type: list
         elements: str
       pools:
-        description: Pools.
+        description: Pools, including their nested pools.
         type: list
         elements: str
       nodes:

@@ -59,6 +59,7 @@ options:
       - Prefix of the group names.
       - There are groups by kind, node, cluster, tag, pool, operating system, status and patch status, and one for hosts
         that need a restart, such as C(nanny_lxc), C(nanny_node_pve1), C(nanny_tag_web), C(nanny_restart_required).
+      - The group of a pool also contains the guests of its nested pools.
       - Each health status has a group, such as C(nanny_condition_works) and C(nanny_condition_needs_repair).
       - C(nanny_unreachable) contains the hosts that Ansible must not connect to.
     type: str
@@ -252,8 +253,10 @@ def unique_names(rows):
 def group_names(row):
     """Return the names of the groups of a host, without their prefix."""
     words = ["hosts" if row["kind"] == "host" else row["kind"]]
-    singles = ("node", "cluster", "pool", "os", "status", "upkeep")
+    singles = ("node", "cluster", "os", "status", "upkeep")
     words += ["%s_%s" % (name, row[name]) for name in singles if row[name]]
+    levels = row["pool"].split("/") if row["pool"] else []
+    words += ["pool_" + "/".join(levels[: depth + 1]) for depth in range(len(levels))]
     if row.get("condition"):  # a control plane before 0.7.0 has none
         words.append("condition_" + row["condition"]["state"])
     words += ["tag_" + tag for tag in row["tags"]]

@@ -40,3 +40,8 @@ def test_groups():
     words = group_names(row("web", vmid=1, node="pve1", tags=["a", "b"], status="running", restart_required=True))
     assert words == ["lxc", "node_pve1", "status_running", "tag_a", "tag_b", "restart_required"]
     assert group_names(row("pve1", "host", cluster="lab")) == ["hosts", "cluster_lab"]
+
+
+def test_the_group_of_a_pool_has_the_guests_of_its_nested_pools():
+    assert group_names(row("cart", pool="prod/shop/eu")) == ["lxc", "pool_prod", "pool_prod/shop", "pool_prod/shop/eu"]
+    assert group_names(row("replica", pool="production-copy")) == ["lxc", "pool_production-copy"]
