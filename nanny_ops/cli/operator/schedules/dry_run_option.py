@@ -4,10 +4,10 @@ There it is the released name of ``--scan-only``, and stores the schedule. In al
 """
 
 import shlex
+import sys
 
 import typer
 
-from nanny_ops.cli.operator.schedules import lost_exclusion
 from nanny_ops.cli.operator.support.command_group import DRY_RUN, OPTION_NAMES
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
@@ -17,9 +17,14 @@ from nanny_ops.protocol.schedule import Schedule
 PREVIEW = "To see what would happen without storing anything, use --preview instead of --dry-run."
 
 
+def is_attended() -> bool:
+    """Return whether a person can see a question and answer it."""
+    return sys.stdin.isatty() and sys.stderr.isatty()
+
+
 def confirm(context: typer.Context) -> None:
     """Ask on a terminal before ``--dry-run`` stores a schedule, and exit unless the answer is yes."""
-    if DRY_RUN not in context.meta[OPTION_NAMES] or not lost_exclusion.is_attended():
+    if DRY_RUN not in context.meta[OPTION_NAMES] or not is_attended():
         return
     meaning = "Here --dry-run means --scan-only: the schedule is stored, and its runs only scan for updates."
     print_lines([meaning, PREVIEW], err=True)

@@ -15,7 +15,7 @@ from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.operator.schedules import (
     dry_run_option,
-    lost_exclusion,
+    exclusion_list,
     schedule_help,
     schedule_option,
     schedule_view,
@@ -32,7 +32,7 @@ from nanny_ops.client import Client
 from nanny_ops.errors import Forbidden, NannyError, SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import newer_fields
-from nanny_ops.protocol.schedule import Schedule, ScheduleRequest, ScheduleRun
+from nanny_ops.protocol.schedule import ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.choice import refusal
 
 
@@ -90,7 +90,11 @@ Start = Annotated[
     list[str] | None, typer.Argument(metavar="[TIME]", help="When it starts, such as sat 02:00; or give --window.")
 ]
 Unset = Annotated[
-    list[str] | None, typer.Option(help="Options to reset, such as security-only.", rich_help_panel=PANEL)
+    list[str] | None,
+    typer.Option(
+        help="Options to reset, such as security-only; or one exclusion to end, such as exclude-guest=web1.",
+        rich_help_panel=PANEL,
+    ),
 ]
 NewTime = Annotated[list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")]
 Yes = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.", rich_help_panel=PANEL)]
@@ -102,7 +106,7 @@ CHANGE_EXAMPLES = ("all-guests sun 03:00", "all-guests --reboot never --unset se
 CHANGE_OPTIONS = schedule_help.EVERYDAY | {
     "--reboot WHEN": "never, if-required or always.",
     "--careful": ADD_SAFEGUARDS,
-    "--unset OPTION": "Reset an option to its default.",
+    "--unset OPTION": "Reset an option; exclude-guest=web1 ends one exclusion.",
 }
 
 
@@ -222,10 +226,10 @@ def change(
 ) -> None:
     """Change the time or the given options, and show the differences.
 
-    An option replaces its whole list. A run in progress is not affected.
+    Exclusions are added; other options replace their list. A run in progress is not affected.
     """
     time = schedule_option.new_time(start or (), time)
-    typed, reset = typed_options(context), _to_reset(context, unset)
+    typed, (reset, ended) = typed_options(context), _to_unset(context, unset)
     if not (only_preview or yes or as_json):
         dry_run_option.confirm(context)
     with connect() as client:
@@ -236,6 +240,8 @@ def change(
         request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
         request |= _without_none(name=rename, description=description, offline=offline)
         request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)
+        for option, value in ended:
+            exclusion_list.remove(request, option, value, stored.guest_names)
         schedule_option.apply_terms(request, typed, reset)
         if careful:
             request = careful_defaults.completed(request)
@@ -244,7 +250,7 @@ def change(
         request |= _new_when(old, window or "", time or "", length, time_zone)
         if request["maintenance"] is None and not only_preview:
             patch_choice.warn_if_unprotected(request["policy"])
-        changed = _replace(client, stored, request, dry=only_preview, may_ask=not (yes or as_json))
+        changed = client.replace_schedule(stored.id, newer_fields.to_replace(request, asdict(stored)), dry=only_preview)
     if only_preview:
         schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)
     else:
@@ -369,27 +375,23 @@ def _headline(client: Client, run_id: str) -> str:
     return report.headline or report.title.removeprefix(report.name).lstrip(": ")
 
 
-def _to_reset(context: typer.Context, unset: list[str] | None) -> list[str]:
-    """Return the names of the parameters that ``--unset`` names. Raises SettingsError."""
+def _to_unset(context: typer.Context, unset: list[str] | None) -> tuple[list[str], list[tuple[str, str]]]:
+    """Return the parameters that ``--unset`` resets, and the single exclusions that it ends. Raises SettingsError."""
     options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
     names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
-    words = [word.lstrip("-") for word in patch_choice.split_values(unset)]
-    if unknown := [word for word in words if word not in names]:
-        raise SettingsError(f"--unset: {refusal(unknown[0], names)}")
-    return [names[word] for word in words]
-
-
-def _replace(client: Client, old: Schedule, request: dict[str, Any], *, dry: bool, may_ask: bool) -> Schedule:
-    """Replace a definition; if that ends an exclusion, ask first at a terminal, and warn elsewhere."""
-    body = newer_fields.to_replace(request, asdict(old))
-    asks = may_ask and not dry and lost_exclusion.is_attended()
-    if asks and lost_exclusion.drops_some(vars(old.exclude), request["exclude"]):
-        lost_exclusion.confirm(old, client.replace_schedule(old.id, body, dry=True))
-    changed = client.replace_schedule(old.id, body, dry=dry)
-    if not asks:
-        lost_exclusion.warn_of(old, changed, is_stored=not dry)
-    lost_exclusion.warn_of_packages(old, changed, is_stored=not dry)
-    return changed
+    reset, ended = [], []
+    for text in patch_choice.split_values(unset):
+        word, has_value, value = text.lstrip("-").partition("=")
+        if word not in names:
+            advice = " To end several exclusions, repeat --unset OPTION=VALUE." if ended else ""
+            raise SettingsError(f"--unset: {refusal(word, names)}{advice}")
+        if not has_value:
+            reset.append(names[word])
+        elif names[word] in exclusion_list.LISTS:
+            ended.append((names[word], value))
+        else:
+            raise SettingsError(f"--unset: only an exclusion takes a value. Give '--unset {word}', or a new --{word}.")
+    return reset, list(dict.fromkeys(ended))
 
 
 def _new_when(old: dict[str, Any], window: str, time: str, length: str | None, time_zone: str | None) -> dict[str, Any]:

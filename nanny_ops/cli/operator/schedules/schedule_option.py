@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.rollouts.rollout_terms import LEFT_OUT, Terms, to_terms
+from nanny_ops.cli.operator.schedules import exclusion_list
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.time_of_day import with_24_hours
 from nanny_ops.errors import SettingsError
@@ -80,7 +81,9 @@ def can_unset(option: str) -> bool:
 
 
 def apply_terms(request: dict[str, Any], typed: Mapping[str, Any], unset: Iterable[str]) -> None:
-    """Replace in a definition the fields of the options that were typed, and give the ``unset`` ones their default."""
+    """Give the ``unset`` options their default, and set the typed ones; an exclusion is added to its list."""
+    added = {option: value for option, value in typed.items() if option in exclusion_list.LISTS}
+    typed = {option: value for option, value in typed.items() if option not in added}
     options = {option for option in (*typed, *unset) if hasattr(Terms, option)}
     new = _flatten(to_terms({option: value for option, value in typed.items() if option in options}))
     # Two options share the list of hooks.
@@ -92,6 +95,8 @@ def apply_terms(request: dict[str, Any], typed: Mapping[str, Any], unset: Iterab
             holder["guest_ids"] = []
         if (part, name) in new:
             holder[name] = new[part, name]
+    for option in added:
+        exclusion_list.add(request, option, to_terms(added))
 
 
 def _fields_of(option: str) -> set[tuple[str, str]]:

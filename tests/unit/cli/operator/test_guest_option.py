@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.cli.operator.schedules import lost_exclusion
+from nanny_ops.cli.operator.schedules import dry_run_option
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.errors import NotFound, SettingsError
 from tests.unit.cli.operator.test_mistakes import Run, answer, run
@@ -59,7 +59,7 @@ def test_dry_run_of_a_new_schedule_gives_the_commands_to_install_and_to_remove(r
 def test_dry_run_asks_on_a_terminal_before_it_stores_a_schedule(
     run: Run, monkeypatch: pytest.MonkeyPatch, reply: bool, modes: list[str]
 ) -> None:
-    monkeypatch.setattr(lost_exclusion, "is_attended", lambda: True)
+    monkeypatch.setattr(dry_run_option, "is_attended", lambda: True)
     monkeypatch.setattr(prompt, "confirm", lambda *_: reply)
     done = run("schedule add week sat 02:00 --dry-run")
     assert "use --preview instead of --dry-run" in done.stderr
@@ -69,14 +69,14 @@ def test_dry_run_asks_on_a_terminal_before_it_stores_a_schedule(
 
 def test_declined_dry_run_leaves_a_schedule_unchanged(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     answer(run, "schedule add week sat 02:00")
-    monkeypatch.setattr(lost_exclusion, "is_attended", lambda: True)
+    monkeypatch.setattr(dry_run_option, "is_attended", lambda: True)
     monkeypatch.setattr(prompt, "confirm", lambda *_: False)
     assert run("schedule change week --dry-run").exit_code == 1
     assert answer(run, "schedule show week")["policy"]["mode"] == "apply"
 
 
 def test_scan_only_stores_a_schedule_without_a_question(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lost_exclusion, "is_attended", lambda: True)
+    monkeypatch.setattr(dry_run_option, "is_attended", lambda: True)
     done = run("schedule add week sat 02:00 --scan-only")
     assert (done.exit_code, "--preview" in done.stderr) == (0, False)
     assert answer(run, "schedule show week")["policy"]["mode"] == "dry-run"

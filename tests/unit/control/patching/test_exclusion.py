@@ -11,7 +11,8 @@ from fastapi.testclient import TestClient
 from nanny_ops.cli.operator.fleet import guest_exclusion, status, updates
 from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import hold, order, patch_now
-from nanny_ops.cli.operator.schedules import lost_exclusion, schedule
+from nanny_ops.cli.operator.rollouts.rollout_terms import Terms
+from nanny_ops.cli.operator.schedules import exclusion_list, schedule
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.client import Client
 from nanny_ops.control.fleet import left_alone
@@ -167,31 +168,63 @@ def test_the_switch_of_the_page_is_for_operators_of_the_team(sim: SimulatedFleet
     assert fleet.get(SHOP).json()["upkeep"].get("exclusion") is None
 
 
-def test_a_change_says_who_is_patched_now_and_how_to_keep_both(sim: SimulatedFleet) -> None:
-    assert "No longer patched: shop." in said("schedule change week --exclude-vmid 110")
-    second = said("schedule change week --exclude-vmid 111")
-    assert "Now also patched: shop." in second
-    assert "nanny-ops schedule change week --exclude-guest 110,111" in second
-    assert "except mail (111)" in said("schedule list")
+def test_a_change_adds_an_exclusion_and_shows_the_list(sim: SimulatedFleet) -> None:
+    assert "No longer patched: shop." in said("schedule change week --exclude-guest 110")
+    second = said("schedule change week --exclude-guest 111")
+    assert "Now also patched" not in second
+    assert "except shop (110), mail (111)" in second
+    ended = said("schedule change week --unset exclude-guest=shop")
+    assert "Now also patched: shop." in ended
+    assert "except mail (111) (was:" in ended
 
 
-def test_a_preview_does_not_say_that_an_exclusion_has_ended(sim: SimulatedFleet) -> None:
-    said("schedule change week --exclude-vmid 110 --exclude vim")
-    preview = said("schedule change week --rename other --exclude-vmid 111 --exclude curl --preview")
-    assert "would no longer exclude shop" in preview
-    assert "would no longer exclude vim" in preview
-    assert "schedule change week --exclude-guest 110,111" in preview
-
-
-def test_a_terminal_is_asked_before_a_guest_loses_its_exclusion(
-    sim: SimulatedFleet, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize(
+    ("option", "part", "field", "first", "second"),
+    [
+        ("exclude-guest", "exclude", "names", "sh*", "ma*"),
+        ("exclude-guest", "exclude", "ranges", "1-2", "3-4"),
+        ("exclude-vmid", "exclude", "vmids", 110, 111),
+        ("exclude-name", "exclude", "names", "sh*", "ma*"),
+        ("exclude-tag", "exclude", "tags", "db", "lab"),
+        ("exclude-pool", "exclude", "pools", "prod", "test/shop"),
+        ("exclude-node", "exclude", "nodes", "pve8", "pve9"),
+        ("exclude", "policy", "exclude", "vim", "curl"),
+        ("restart-except", "policy", "restart_except", "nginx", "postgresql*"),
+    ],
+)
+def test_only_unset_ends_an_exclusion(
+    sim: SimulatedFleet, fleet: TestClient, option: str, part: str, field: str, first: object, second: object
 ) -> None:
-    monkeypatch.setattr(lost_exclusion, "is_attended", lambda: True)
-    said("schedule change week --exclude-vmid 110")
-    assert typed("schedule change week --exclude-vmid 111", "n\n").exit_code == 1
+    def after(options: str) -> list[object]:
+        said(f"schedule change week {options}")
+        return fleet.get("/api/schedules/week").json()[part][field]
+
+    assert after(f"--{option} {first} --restart-services") == [first]
+    assert after(f"--{option} {second} --careful") == [first, second]
+    assert after(f"--{option} {first}") == [first, second]
+    assert after(f"--unset {option}={first}") == [second]
+    assert after(f"--unset {option} --{option} {first}") == [first]
+    assert after(f"--unset {option}") == []
+
+
+def test_every_option_that_excludes_adds_to_its_list() -> None:
+    assert {name for name in vars(Terms()) if "exclude" in name or "except" in name} == set(exclusion_list.LISTS)
+
+
+@pytest.mark.parametrize(
+    ("value", "advice"),
+    [
+        ("exclude-guest=mail", "Give one of: 110."),
+        ("exclude-guest=", "Give one of: 110."),
+        ("exclude-guest=110,111", "repeat --unset"),
+        ("exclude-tag=db", "The list is empty."),
+        ("tag=web", "only an exclusion"),
+    ],
+)
+def test_a_mistaken_unset_ends_no_exclusion(sim: SimulatedFleet, fleet: TestClient, value: str, advice: str) -> None:
+    said("schedule change week --exclude-guest 110")
+    assert advice in refusal(f"schedule change week --unset {value}")
     assert fleet.get("/api/schedules/week").json()["exclude"]["vmids"] == [110]
-    assert typed("schedule change week --exclude-vmid 111", "y\n").exit_code == 0
-    assert fleet.get("/api/schedules/week").json()["exclude"]["vmids"] == [111]
 
 
 @pytest.mark.parametrize(

@@ -241,11 +241,7 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
     assert "No longer patched: dns." in said("schedule change week --exclude-guest 101")
     assert_all_agree(lab, terminal, WITHOUT_DNS)
 
-    # The option replaces the list, so the command says that, and how to keep both.
-    replaced = said("schedule change week --exclude-guest 102")
-    assert "Now also patched: dns." in replaced
-    terminal.assert_preview(replace(WITHOUT_MAIL, excluded=frozenset({"git"})))
-    assert "No longer patched: dns." in said(re.search(r"schedule change week --exclude-guest [\d,]+", replaced)[0])
+    assert "No longer patched: git." in said("schedule change week --exclude-guest 102")
     assert_all_agree(lab, terminal, WITHOUT_GIT_TOO)
 
     assert "(was: every Saturday at 03:00" in said("schedule change week sun 04:00")
