@@ -112,7 +112,9 @@ class RawOptions:
         Words, typer.Option(help="Exclude by name.", hidden=True, rich_help_panel=TARGETS_PANEL)
     ] = None
     exclude_tag: Annotated[Words, typer.Option(help="Exclude by tag.", rich_help_panel=TARGETS_PANEL)] = None
-    exclude_pool: Annotated[Words, typer.Option(help="Exclude a pool and its nested pools.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_pool: Annotated[
+        Words, typer.Option(help="Exclude a pool and its nested pools.", rich_help_panel=TARGETS_PANEL)
+    ] = None
     exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=TARGETS_PANEL)] = None
     exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
     include_held: Annotated[

@@ -1,4 +1,4 @@
-"""The lists of exclusions in ``schedule change``: an option adds to its list, and only ``--unset`` ends an exclusion."""
+"""Exclusions in ``schedule change``: an option adds to its list, and only ``--unset`` ends an exclusion."""
 
 from collections.abc import Mapping
 from typing import Any

@@ -351,10 +351,7 @@ def matching_guests(teams: Collection[str], wanted: GuestFilter) -> Condition:
         chosen &= _has_fact(guests, named, wanted.fact, ("guest", "guests", "rights", "resources"), OTHER_KIND)
     if wanted.cluster:
         chosen &= _in_cluster(guests, wanted.cluster)
-    if wanted.pool:
-        # The test of nested_pool.with_parents in SQL. LIKE would ignore the case on SQLite.
-        prefix = wanted.pool + nested_pool.SEPARATOR
-        chosen &= func.substr(guests.c.pool + nested_pool.SEPARATOR, 1, len(prefix)) == prefix
+    chosen &= _in_pool(wanted.pool)
     if wanted.name:
         chosen &= guests.c.name.icontains(wanted.name, autoescape=True)
     if wanted.tag:
@@ -364,6 +361,12 @@ def matching_guests(teams: Collection[str], wanted: GuestFilter) -> Condition:
     if wanted.gone is not None:
         chosen &= guests.c.gone_at.is_not(None) if wanted.gone else guests.c.gone_at.is_(None)
     return chosen
+
+
+def _in_pool(pool: str) -> Condition:
+    """Return the SQL for ``pool in nested_pool.with_parents(...)``; LIKE would ignore the case on SQLite."""
+    prefix = pool + nested_pool.SEPARATOR
+    return func.substr(guests.c.pool + nested_pool.SEPARATOR, 1, len(prefix)) == prefix if pool else true()
 
 
 def _is_unknown(table: Table, now: datetime | None) -> Condition:
