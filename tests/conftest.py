@@ -209,7 +209,7 @@ def tab(chromium: "Browser") -> Iterator["Page"]:
 
 @pytest.fixture
 def open_console(chromium: "Browser") -> Iterator[Callable[..., "Page"]]:
-    """Return ``open_console(url, email)``: a tab that confirms each question; an empty address does not sign in.
+    """Return ``open_console(url, email)``: a tab; an empty address does not sign in.
 
     An error of a script, a violation of the CSP or a status 500 fails the test.
     """
@@ -223,7 +223,6 @@ def open_console(chromium: "Browser") -> Iterator[Callable[..., "Page"]]:
         context.on("weberror", lambda event: problems.append(str(event.error)))
         context.on("console", lambda line: "Content Security Policy" in line.text and problems.append(line.text))
         context.on("response", lambda response: response.status == 500 and problems.append(f"500 {response.url}"))
-        context.on("dialog", lambda dialog: dialog.accept())
         if email:
             form = {"email": email, "password": password}
             assert context.request.post("/console/sign-in", form=form, max_redirects=0).status == 303

@@ -239,6 +239,7 @@ def create_app(settings: Settings) -> FastAPI:
         telemetry={"tracing": False, "metrics": False, "logs": False},
     )
     app.state.control = state
+    app.state.confirmation = routes.CONFIRMATION
     app.routes.extend(routes.ROUTES)
     problem.install(app, routes.ROUTERS)
     openapi.install(app)

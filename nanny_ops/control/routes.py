@@ -238,10 +238,11 @@ ROUTERS = (
     schedule_form_pages.router,
     schedule_pages.router,
     window_pages.router,
-    loss_pages.router,
     script_pages.router,
     missing.router,
 )
+#: Each console form passes this first. It reads the forms of all features, so their routers cannot import it.
+CONFIRMATION = loss_pages.confirmation
 #: The routes as their routers made them. ``include_router`` would make each a second time, with all its validators.
 ROUTES = tuple(route for router in ROUTERS for route in router.routes)
 PATHS = frozenset(route.path for route in iter_route_contexts(ROUTES) if route.path)

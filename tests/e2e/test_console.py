@@ -17,7 +17,7 @@ from nanny_ops.protocol.signature import script_message
 from nanny_ops.protocol.text.clock import now
 from tests.fakes.model import resolution, serve_model
 from tests.integration.control.conftest import PASSWORD
-from tests.support.console import CHECKED, OpenConsole, check_page, crawl, sign_in, violations
+from tests.support.console import CHECKED, OpenConsole, check_page, confirm, crawl, sign_in, violations
 from tests.support.console_demo import Demo, running
 from tests.support.waiting import until
 
@@ -94,6 +94,7 @@ def test_console_signs_in_and_approves_a_device_enrollment(demo: Demo, open_cons
     press(page, "pve4", "link")  # appears without a reload
     check_page(page, "agent")
     press(page, "Revoke")
+    confirm(page)
     expect(page.locator("#agent-status")).to_contain_text("revoked")
 
 
@@ -150,12 +151,14 @@ def test_review_a_dry_run_and_watch_the_patch(demo: Demo, page: Page) -> None:
     expect(page.locator("#skipped")).to_contain_text("queue1")
     page.get_by_label("Exclude nanny-demo-conf").check()
     press(page, "Patch as shown")
+    confirm(page)
     expect(page.get_by_role("alert")).to_contain_text("Repeat the dry run")
     press(page, "Repeat dry run")
     expect(page.locator("#left")).to_contain_text("nanny-demo-conf")
     check_page(page, "dry-run")
     assert installed(demo, 101) == before
     press(page, "Patch as shown")
+    confirm(page)
     expect(page.locator("#stdout")).to_contain_text("<b>migrating</b>")
     expect(page.get_by_role("list", name="Steps")).to_contain_text("running")
     assert 0 < float(page.get_by_role("progressbar").get_attribute("value")) < 1
@@ -179,6 +182,7 @@ def test_cancel_a_running_order(demo: Demo, page: Page) -> None:
     page.goto(f"/console/orders/{target['operation_id']}")
     expect(page.locator("#stdout")).to_contain_text("waiting")
     press(page, "Cancel task")
+    confirm(page)
     expect(page.locator("#order-status")).to_contain_text("cancelled")
     until(lambda: not http.get(f"/api/orders/{target['operation_id']}").json()["holds_until"], "the script's end")
 
@@ -248,6 +252,7 @@ def test_add_a_schedule_without_javascript(demo: Demo, open_console: OpenConsole
     press(page, "Add schedule")
     expect(page.locator("#schedule")).to_contain_text("Virtual machines with the tag web")
     press(page, "Delete")
+    confirm(page)
     expect(page.locator("#schedules tbody th a")).to_have_text(["containers"])
 
 
@@ -300,6 +305,7 @@ def test_users_are_managed_in_the_console_and_audited(demo: Demo, page: Page, op
     press(page, "new@example.com", "link")
     page.get_by_label("Role", exact=True).select_option("operator")
     submit(page, "Set role")
+    confirm(page)
 
     theirs = open_console(demo.stage.url, "new@example.com")
     theirs.goto("/console/account")
@@ -310,8 +316,10 @@ def test_users_are_managed_in_the_console_and_audited(demo: Demo, page: Page, op
     )
     expect(theirs.get_by_role("main")).to_contain_text(re.compile("Password changed.*operator in default", re.DOTALL))
     submit(page, "Disable")
+    confirm(page)
     assert theirs.request.get("/api/auth/me").status == 403
     submit(page, "Delete")
+    confirm(page)
 
     page.goto("/console/audit")
     check_page(page, "audit")
@@ -329,6 +337,7 @@ def test_token_is_created_shown_once_and_revoked_in_the_console(demo: Demo, page
     assert secret not in page.content()
     check_page(page, "tokens")
     submit(page, "Revoke")
+    confirm(page)
     assert demo.stage.http.get("/api/auth/me", headers={"Authorization": f"Bearer {secret}"}).status_code == 401
 
 
@@ -350,6 +359,7 @@ def test_script_is_added_and_signed_in_the_console(page: Page) -> None:
     expect(page.locator("#version")).to_contain_text("safe")
     page.goto("/console/scripts")
     submit(page, "Retire")
+    confirm(page)
     expect(page.get_by_role("row", name="mine")).not_to_contain_text("safe")
 
 

@@ -36,6 +36,16 @@ def sign_in(page: Page, email: str, password: str) -> None:
         page.get_by_role("button", name="Sign in").click()
 
 
+def confirm(page: Page) -> str:
+    """Answer the confirmation that a button leads to with yes, and return its text."""
+    card = page.locator("#confirmation")
+    card.wait_for()
+    text = " ".join(card.locator("p").all_inner_texts())
+    with page.expect_navigation():
+        card.get_by_role("button", name="Confirm").click()
+    return text
+
+
 def fits(page: Page) -> bool:
     """Return whether a page needs no horizontal scrolling."""
     return page.evaluate("() => document.documentElement.scrollWidth <= innerWidth")

@@ -41,8 +41,26 @@ def fields_of(page: str, action: str) -> dict[str, Any]:
     return form.fields
 
 
+def question_of(answer: Any) -> str:
+    """Return the text of the confirmation that a form was answered with; empty for any other answer."""
+    card = re.search(r'(?s)id="confirmation".*?<form', answer.text)
+    return html.unescape(" ".join(re.findall(r"(?s)<p>(.*?)</p>", card[0]))) if card else ""
+
+
+def confirmed(console: Any, answer: Any, label: str = "Confirm") -> Any:
+    """Press a button of the confirmation that a form was answered with; return any other answer as it is."""
+    if not question_of(answer):
+        return answer
+    markup = answer.text.partition('id="confirmation"')[2]
+    sent: dict[str, list[str]] = {}
+    pressed = re.search(rf'name="([^"]+)" value="([^"]*)">{label}</button>', markup).groups()
+    for name, value in [*re.findall(r'type="hidden" name="([^"]+)" value="([^"]*)"', markup), pressed]:
+        sent.setdefault(html.unescape(name), []).append(html.unescape(value))
+    return console.post(html.unescape(re.search(r'action="([^"]+)"', markup)[1]), data=sent)
+
+
 def press(console: TestClient, page: str, label: str, /, **entered: Any) -> Any:
-    """Press the only button of a page with this label, after entering values into fields that its form has."""
+    """Press the only button of a page with this label, after entering values into its fields, and confirm."""
     button = re.compile(rf"<button([^>]*)>{re.escape(label)}</button>")
     (markup,) = filter(button.search, re.findall(r"(?s)<form method=\"post\".*?</form>", page))
     form = _Form(re.search(r'action="([^"]+)"', markup)[1])
@@ -53,5 +71,6 @@ def press(console: TestClient, page: str, label: str, /, **entered: Any) -> Any:
     answer = console.post(
         form.action, data={name: html.unescape(value) for name, value in sent} | form.fields | entered
     )
+    answer = confirmed(console, answer)
     assert answer.status_code == 200, answer.text
     return answer

@@ -10,6 +10,7 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.tables import core as core_tables
 from nanny_ops.protocol.text.clock import EPOCH
+from tests.support.form_fields import confirmed
 
 Command = Callable[..., str]
 EMAIL, PASSWORD = "op@example.com", "correct horse battery staple"
@@ -21,7 +22,12 @@ def csrf_of(client: TestClient, page: str) -> str:
 
 
 def submit(client: TestClient, page: str, action: str, /, **fields: Any) -> Any:
-    """Send a form of a page."""
+    """Send a form of a page, and confirm it if the console asks."""
+    return confirmed(client, click(client, page, action, **fields))
+
+
+def click(client: TestClient, page: str, action: str, /, **fields: Any) -> Any:
+    """Send a form of a page once."""
     token = fields.get("csrf") or csrf_of(client, page)
     return client.post(action, data={"csrf": token, "_page": page, "_form": action, **fields})
 

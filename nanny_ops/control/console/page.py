@@ -23,12 +23,15 @@ from nanny_ops.control.http import browser
 from nanny_ops.control.http.admission import Handler, admitted
 from nanny_ops.control.http.caller import person
 from nanny_ops.control.http.problem import from_validation
+from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.control.state import State, state_of
 from nanny_ops.errors import BadRequest, LoginFailed, NannyError, Unauthorized, ValidationFailed
 
-__all__ = ["TEAM_COOKIE", "AsVisit", "Visit", "make_router", "parse", "visit_of"]
+__all__ = ["ANSWER", "QUESTION", "TEAM_COOKIE", "AsVisit", "Visit", "make_router", "parse", "visit_of"]
 
 TEAM_COOKIE = "nanny_team"
+#: The field in which a form has its own question, and the one that the page of the confirmation adds.
+QUESTION, ANSWER = "_question", "_answer"
 #: Fields of a form: a dry run has a checkbox for each package.
 MAX_FIELDS = 10_000
 HEADINGS = {400: "Invalid request", 403: "Not allowed", 404: "Not found", 413: "Too large", 422: "Invalid request"}
@@ -90,7 +93,7 @@ class _PageRoute(APIRoute):
                 # The form of an ended session names the page to return to after signing in.
                 request = await admitted(request, self.path, strangers=True)
                 await _prepare(request)
-                response = await endpoint(request)
+                response = await _ask_first(request) or await endpoint(request)
             except RequestValidationError as error:
                 response = await _refuse(request, from_validation(list(error.errors())))
             except NannyError as error:
@@ -117,6 +120,21 @@ async def _prepare(request: Request) -> None:
                 raise ValidationFailed(f"{name[:64]}: contains a NUL character; remove it.", field=name)
 
 
+async def _ask_first(request: Request) -> Response | None:
+    """Return the confirmation that a form still needs, or the form's page with its input if the answer was no."""
+    if request.method != "POST":
+        return None
+    sent = await request.form()
+    if not (losing_forms.find(request.scope["path"]) or any(name.startswith(QUESTION) for name in sent)):
+        return None
+    visit = await visit_of(request)
+    if sent.get(ANSWER) == "no":
+        request.state.refused = FormState(sent)
+        return _FormRedisplay(request.state.origin) if request.state.origin else visit.back()
+    page: Response | None = await request.app.state.confirmation(visit)
+    return page
+
+
 async def _refuse(request: Request, error: NannyError) -> Response:
     person = getattr(request.state, "visitor", None)
     if isinstance(error, Unauthorized) and not isinstance(error, LoginFailed):
@@ -135,7 +153,7 @@ async def _refuse(request: Request, error: NannyError) -> Response:
 
 
 class _FormRedisplay(Response):
-    """Answers a refused form with the page that it came from."""
+    """Answers a refused or declined form with the page that it came from."""
 
     def __init__(self, address: str) -> None:
         super().__init__()

@@ -21,7 +21,6 @@ from nanny_ops.control.console.form import FormState
 from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
-from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.protocol import image_name
 from nanny_ops.protocol.logic import patch_facts, schedule_words
 from nanny_ops.protocol.text import units
@@ -174,4 +173,3 @@ TEMPLATES.filters.update(
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, menu_for=navigation.menu_for, version=__version__)
 TEMPLATES.globals.update(node_url=node_url, terms=terms, schedule_words=schedule_words)
-TEMPLATES.globals.update(can_lose=losing_forms.find)

@@ -1,15 +1,17 @@
-"""The question that the console asks before a form that loses something; ``form.js`` fetches it."""
+"""The page on which the console asks before a form that loses something, or that has a question of its own."""
 
 from dataclasses import asdict, replace
+from hashlib import sha256
 from typing import Any
 from urllib.parse import quote
 
 from fastapi import Response
-from fastapi.responses import JSONResponse
 
 from nanny_ops.control.admin import pages as admin_pages
+from nanny_ops.control.console import directory
+from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.form_values import texts
-from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
+from nanny_ops.control.console.page import ANSWER, QUESTION, Visit, parse
 from nanny_ops.control.losses import api as loss_api
 from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.control.notifications import pages as notification_pages
@@ -22,41 +24,52 @@ from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.logic.losing_acts import Act
 from nanny_ops.protocol.loss import Loss, LossRequest
 
-router = make_router()
 #: A form shows the values that it replaces, so these losses need no question of their own.
 IN_SIGHT = frozenset({"settings", "address", "events"})
 
 
-@router.post("/losses")
-async def describe_form(visit: AsVisit) -> Response:
-    """Return the lines of the question for the form whose address is in ``_action``; none if it needs no question.
+async def confirmation(visit: Visit) -> Response | None:
+    """Return the page that asks before a form is carried out; None if the form needs no answer, or has it.
 
-    The copy is kept at once if there is no question, and else by a second request, with ``_agreed``.
+    The page sends the same form again, with a digest of the losses. If these have changed meanwhile, it asks again.
     """
-    try:
-        is_agreed = "_agreed" in await texts(visit)
-        losses = await _losses(visit, keep=is_agreed)
-        if losses and not _asks(losses):
-            await _losses(visit, keep=True)
-    except (NotFound, ValidationFailed):  # the form itself is refused for that, and shows it at its field
-        losses = []
-    return JSONResponse({"lines": losing_acts.lines(losses) if _asks(losses) else []})
-
-
-def _asks(losses: list[Loss]) -> bool:
-    return any(loss.asks or loss.code not in IN_SIGHT for loss in losses)
+    sent = await texts(visit)
+    if sent.get("step") == "preview":
+        return None
+    question = sent.get(f"{QUESTION}.{sent.get('step')}", sent.get(QUESTION))
+    losses = await _losses(visit, keep=False)
+    # Without the texts, which may contain ages.
+    digest = sha256(repr([(loss.code, loss.names, loss.final) for loss in losses]).encode()).hexdigest()
+    asks = question is not None or any(loss.asks or loss.code not in IN_SIGHT for loss in losses)
+    if asks and sent.get(ANSWER) != digest:
+        listing = directory.LISTINGS.get(visit.request.scope["endpoint"])
+        return visit.render(
+            "confirmation.html",
+            label=sent.get("_label") or (listing.label if listing else "Continue"),
+            lines=[*filter(None, [question]), *losing_acts.lines(losses)],
+            address=console_view.address_of(visit.request),
+            fields=[field for field in (await visit.request.form()).multi_items() if field[0] != ANSWER],
+            digest=digest,
+            has_changed=ANSWER in sent,
+        )
+    if losses:
+        await _losses(visit, keep=True)
+    return None
 
 
 async def _losses(visit: Visit, *, keep: bool) -> list[Loss]:
     sent = await texts(visit)
-    if (form := losing_forms.find(sent.get("_action", ""))) is None:
+    if (form := losing_forms.find(quote(visit.request.scope["path"]))) is None:
         return []
     fields = {name: quote(sent.get(name, ""), safe="") for name in ("force", "team_id")}
     method, _, path = form[0].format(*form[1], **fields).partition(" ")
-    request = parse(LossRequest, {"method": method, "path": f"/api/{path}", "keep": keep})
-    if found := losing_acts.find(request):
-        request = replace(request, body=await _body(visit, *found))
-    return (await loss_api.describe(visit.request, request, visit.person, visit.control, is_form=True)).losses
+    try:
+        request = parse(LossRequest, {"method": method, "path": f"/api/{path}", "keep": keep})
+        if found := losing_acts.find(request):
+            request = replace(request, body=await _body(visit, *found))
+        return (await loss_api.describe(visit.request, request, visit.person, visit.control, is_form=True)).losses
+    except (NotFound, ValidationFailed):  # the form itself is refused for that, and shows it at its field
+        return []
 
 
 async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:

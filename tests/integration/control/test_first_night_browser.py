@@ -10,7 +10,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
-from tests.support.console import OpenConsole, check_page
+from tests.support.console import OpenConsole, check_page, confirm
 from tests.support.console_site import Reporter
 from tests.support.tiers import is_full
 
@@ -40,8 +40,7 @@ def look_at(page: Page, name: str) -> None:
 
 
 def test_first_schedule_can_be_set_up_and_changed_in_the_browser(plane: Server, open_console: OpenConsole) -> None:
-    page, asked = open_console(plane.url, "operator@example.com", timezone_id="UTC"), []
-    page.on("dialog", lambda dialog: asked.append(dialog.message))
+    page = open_console(plane.url, "operator@example.com", timezone_id="UTC")
     page.goto("/console")
     step = page.locator("#first-steps [aria-current]")
     expect(step).to_contain_text("Join a node")
@@ -72,7 +71,6 @@ def test_first_schedule_can_be_set_up_and_changed_in_the_browser(plane: Server, 
         change_holds(page)
     page.goto("/console")
     expect(page.locator("#attention")).to_contain_text("Reports and alerts are not sent")
-    assert "The hold of nginx for the tag t6 is removed" in asked[-1]
 
 
 def choose_the_night(page: Page) -> None:
@@ -130,4 +128,5 @@ def change_holds(page: Page) -> None:
     press(page, "Save")
     expect(page.locator("#holds")).to_contain_text("until 2045-01-07")
     press(page, "Release")
+    assert "The hold of nginx for the tag t6 is removed" in confirm(page)
     expect(page.locator("#holds")).to_contain_text("No package is held.")

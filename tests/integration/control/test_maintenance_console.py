@@ -10,7 +10,7 @@ import pytest
 from nanny_ops.control.app import open_database
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import make_server
-from tests.support.console import OpenConsole, check_page
+from tests.support.console import OpenConsole, check_page, confirm
 from tests.unit.control.maintenance.site import Nodes
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -43,5 +43,7 @@ def test_pause_resume_and_abort(site: tuple[str, str], open_console: OpenConsole
     viewer.goto(page.url)
     for button, state in (("Pause", "paused"), ("Resume", "running"), ("Abort", "abort")):
         page.get_by_role("button", name=button).click()
+        if button == "Abort":
+            confirm(page)
         viewer.locator("#state .badge").get_by_text(state).wait_for()
         assert viewer.locator("#actions button, main img").count() == 0

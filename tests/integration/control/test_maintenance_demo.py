@@ -10,7 +10,7 @@ from nanny_ops.lab.demo import demo_maintenance
 from nanny_ops.lab.demo.node.simulated_node import SimulatedNode
 from tests.e2e.maintenance_site import guests_of
 from tests.integration.control.conftest import make_server, sign_in
-from tests.support.console import OpenConsole, check_page
+from tests.support.console import OpenConsole, check_page, confirm
 
 Site = tuple[str, list[SimulatedNode]]
 
@@ -28,8 +28,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 def test_a_blocked_plan_is_changed_started_and_followed(site: Site, open_console: OpenConsole) -> None:
     url, nodes = site
-    before, page, asked = guests_of(nodes[0].lab), open_console(url, "operator@example.com"), []
-    page.on("dialog", lambda dialog: asked.append(dialog.message))
+    before, page = guests_of(nodes[0].lab), open_console(url, "operator@example.com")
     page.goto("/console/maintenances")
     page.get_by_role("link", name="Plan a maintenance").click()
     page.get_by_label("Select pve2").check()
@@ -52,8 +51,8 @@ def test_a_blocked_plan_is_changed_started_and_followed(site: Site, open_console
     assert not any(node.is_patched for node in nodes)
 
     page.get_by_role("button", name="Start the maintenance").click()
+    assert confirm(page) == "Patch pve2 now? Reboot if required. These guests are interrupted: db1."
     expect(page.locator("#state .badge")).to_have_text("completed", timeout=400_000)
-    assert asked == ["Patch pve2 now? Reboot if required. These guests are interrupted: db1."]
     expect(page.get_by_label("Progress of pve2").locator("small")).to_have_text(["done"] * 5)
     assert [(node.is_patched, node.needs_reboot) for node in nodes] == [(False, False), (True, False), (False, False)]
     assert guests_of(nodes[0].lab) == before

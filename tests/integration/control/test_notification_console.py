@@ -16,7 +16,7 @@ from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.text.clock import now
 from tests.fakes.receiver import Mailbox, serve_hook, serve_mail
 from tests.integration.control.conftest import Server, make_server, sign_in
-from tests.support.console import PHONE, SCREENSHOTS, OpenConsole, check_page, fits
+from tests.support.console import PHONE, SCREENSHOTS, OpenConsole, check_page, confirm, fits
 from tests.support.tiers import is_full
 from tests.support.waiting import until
 from tests.unit.control.schedules.site import ScheduledFleet, window_request
@@ -119,11 +119,9 @@ def test_mail_target_added_in_the_console_receives_the_report(
     page.get_by_role("link", name="mail", exact=True).click()
     page.get_by_text(title).wait_for()
     check_page(page, "notification")
-    questions = []
-    page.on("dialog", lambda dialog: questions.append(dialog.message))
     page.get_by_role("button", name="Remove").click()
+    question = confirm(page)
     page.get_by_text("Removed mail.").wait_for()
-    (question,) = questions
     assert "The notification mail to ops@example.com is deleted" in question
 
 

@@ -171,7 +171,6 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
     bodies: dict[str, Callable[[], Any]] = {
         "^/api/agent$": lambda: site.reading(site.agent),
         "^/api/losses$": lambda: {"method": "POST", "path": "/api/prunes", "body": {"keep": 0}},
-        "^/console/losses$": lambda: {"_action": "/console/prunes"},
         "/patch/selected$": lambda: {"guest": site.one("guests")},
         "/downgrade$": lambda: {"packages": "nginx"},
         "/downgrades/.*/answer$": lambda: {"step": 1, "result": "works"},
@@ -259,6 +258,8 @@ def send(site: Site, who: str, method: str, url: str, request: Request) -> tuple
         # Only the streams of these orders end; the others would be read for ever.
         is_endless = "event-stream" in answer.headers.get("content-type", "") and not re.search(ENDING, url)
         text = "" if is_endless else answer.read().decode(errors="replace")
+    if asked := re.search(r'name="_answer" value="(\w+)">Confirm<', text):
+        return send(site, who, method, url, {"data": request["data"] | {"_answer": asked[1]}})
     must_sign_in = "/sign-in" in answer.headers.get("location", "") or (url == "/device" and 'name="password"' in text)
     return 401 if must_sign_in else answer.status_code, text
 

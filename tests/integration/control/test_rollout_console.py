@@ -10,7 +10,7 @@ from nanny_ops.control.app import open_database
 from nanny_ops.protocol.text.clock import now
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.integration.control.conftest import make_server
-from tests.support.console import OpenConsole, check_page
+from tests.support.console import OpenConsole, check_page, confirm
 from tests.unit.control.rollouts import site as rollout_site
 
 MARKUP = "<img src=x onerror=alert(1)>\u202e"
@@ -65,5 +65,7 @@ def test_approve_pause_and_halt(site: tuple[str, SimulatedFleet], open_console: 
         ("Abort", "aborted"),
     ):
         page.get_by_role("button", name=button).click()
+        if button == "Abort":
+            confirm(page)
         viewer.locator("#rollout-state .badge").get_by_text(state).wait_for()
         assert viewer.locator("#rollout-actions button, main img").count() == 0

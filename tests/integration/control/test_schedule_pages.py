@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 from nanny_ops.control.app import open_database
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import make_server, sign_in
-from tests.support.console import OpenConsole, check_page
+from tests.support.console import OpenConsole, check_page, confirm
 from tests.unit.control import batch_site
 
 NEXT_MONTH = f"{now().replace(day=1) + timedelta(days=31):%Y-%m}"
@@ -53,6 +53,7 @@ def test_pause_skip_and_run_now(url: str, open_console: OpenConsole) -> None:
     expect(web).to_contain_text("skips")
     check_page(page, "schedules")
     web.get_by_role("button", name="Run now").click()
+    confirm(page)
     expect(page.locator("#runs")).to_contain_text("manual")
     check_page(page, "schedule")
     page.get_by_label("Pause until").fill("2045-01-07T08:00")
@@ -63,3 +64,19 @@ def test_pause_skip_and_run_now(url: str, open_console: OpenConsole) -> None:
     page.locator("#runs").get_by_role("link", name="Rollout").click()
     page.wait_for_url("**/rollouts/rollout-*")
     expect(page.get_by_role("heading", level=1)).to_contain_text("web")
+
+
+@pytest.mark.parametrize("has_script", [True, False], ids=["with JavaScript", "without JavaScript"])
+def test_a_schedule_is_deleted_only_after_a_confirmation(url: str, open_console: OpenConsole, has_script: bool) -> None:
+    page = open_console(url, "operator@example.com", java_script_enabled=has_script)
+    page.goto("/console/schedules/web")
+    page.get_by_role("button", name="Delete").click()
+    expect(page.locator("#confirmation")).to_contain_text("The schedule web")
+    if has_script:  # axe is a script
+        check_page(page, "confirmation")
+    page.get_by_role("button", name="Go back").click()
+    expect(page.get_by_role("heading", level=1)).to_contain_text("web")
+    page.reload()
+    page.get_by_role("button", name="Delete").click()
+    confirm(page)
+    expect(page.locator("#schedules tbody th a")).to_have_text(["db"])

@@ -27,8 +27,8 @@ function updateAges() {
 
 // The server writes times in this zone from the next page on.
 document.cookie = `nanny_zone=${Intl.DateTimeFormat().resolvedOptions().timeZone}; path=/; max-age=31536000; samesite=lax`;
-// After a refused form, a reload must not send it again.
-if (page.source && document.getElementById("error")) history.replaceState(null, "", page.source);
+// After a refused or declined form, a reload must not send it again.
+if ("redisplayed" in page) history.replaceState(null, "", page.source);
 // Single sign-on gives API clients their token in the fragment; an address that is passed on must not have it.
 if (location.hash.includes("access_token=")) history.replaceState(null, "", location.pathname + location.search);
 form.start();

@@ -1,10 +1,10 @@
-// Forms: confirmation, no double submission, filters that apply while typing, and selection of rows.
+// Forms: no double submission, filters that apply while typing, and selection of rows.
 import { show } from "./live.js";
 
 // Ticked rows stay selected while a filter hides them.
 const selected = new Set();
 const boxes = () => [...document.querySelectorAll("[data-select]")];
-let typing, agreed;
+let typing;
 
 function filter(form) {
   clearTimeout(typing);
@@ -36,44 +36,14 @@ function onInput({ target }) {
   }
 }
 
-async function lossesOf(form, submitter, isAgreed) {
-  const body = new URLSearchParams(new FormData(form, submitter));
-  body.set("_action", form.getAttribute("action"));
-  if (isAgreed) body.set("_agreed", "yes");
-  try {
-    return [...(await (await fetch("/console/losses", { method: "POST", body })).json()).lines];
-  } catch {
-    return ["The control plane did not report what this action deletes or replaces."];
-  }
-}
-
-// The control plane says what a form loses. After a yes it keeps the copy; if its answer differs then, that is asked too.
-async function askFirst(form, submitter, accepted = "") {
-  const action = form.getAttribute("action");
-  form.ariaBusy = "true";
-  const losses = (await lossesOf(form, submitter, Boolean(accepted))).join("\n\n");
-  form.ariaBusy = null;
-  if (!form.isConnected || form.getAttribute("action") !== action) return; // the page was refreshed meanwhile
-  if (losses && losses !== accepted) {
-    if (!confirm(`${submitter?.textContent.trim() ?? "Continue"}?\n\n${losses}`)) return;
-    if (!accepted) return askFirst(form, submitter, losses);
-  }
-  agreed = form;
-  form.requestSubmit(submitter);
-  agreed = null;
-}
-
 function onSubmit(event) {
-  const form = event.target, question = event.submitter?.dataset.confirm ?? form.dataset.confirm;
+  const form = event.target;
   if (event.defaultPrevented) return;
   if (form.matches("[data-filter]")) {
     event.preventDefault();
     filter(form);
-  } else if (form.ariaBusy || (question && form !== agreed && !confirm(question))) {
+  } else if (form.ariaBusy) {
     event.preventDefault();
-  } else if (form.matches("[data-losses]") && form !== agreed && event.submitter?.value !== "preview") {
-    event.preventDefault();
-    askFirst(form, event.submitter);
   } else if (form.matches("[method=post]")) {
     form.ariaBusy = "true";
     setTimeout(() => (form.ariaBusy = null), 3000); // a download leaves the page in place

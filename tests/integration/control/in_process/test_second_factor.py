@@ -17,7 +17,7 @@ from nanny_ops.control.accounts import users
 from nanny_ops.errors import CodeRefused, SecondFactorMissing, SettingsError, Unauthorized
 from nanny_ops.protocol.text.clock import now
 from tests.support.authenticator import code_of, wrong_code
-from tests.support.console import OpenConsole, check_page, sign_in
+from tests.support.console import OpenConsole, check_page, confirm, sign_in
 from tests.support.operator_client import PASSWORD
 from tests.support.served_app import PATIENCE, ServedApp
 
@@ -67,11 +67,14 @@ def test_set_up_sign_in_recover_and_remove_in_chromium(plane: ServedApp, email: 
     expect(page.locator("#second-factor")).to_contain_text("9 recovery codes left")
     check_page(page, "second-factor-account")
     send(page, codes[0], "Remove second factor")
+    confirm(page)
     expect(page.get_by_role("alert")).to_contain_text("used already")
     send(page, codes[1], "Create new recovery codes")
+    confirm(page)
     fresh = page.locator("#recovery-codes").inner_text().split()
     page.get_by_role("link", name="I have saved them").click()
     send(page, fresh[0], "Remove second factor")
+    confirm(page)
     expect(page.locator("#notice")).to_have_text("The second factor is removed.")
 
 

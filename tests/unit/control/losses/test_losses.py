@@ -23,7 +23,8 @@ from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.window import WindowRequest
-from tests.support.operator_client import PASSWORD, csrf_of, sign_in_as, submit
+from tests.support.form_fields import confirmed, question_of
+from tests.support.operator_client import PASSWORD, click, csrf_of, sign_in_as
 from tests.support.ports import free_port
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.losses.site import MAIL, Site
@@ -132,11 +133,30 @@ def test_no_undo_is_promised_if_the_copy_was_not_kept(
 
 def test_the_console_keeps_the_copy_after_the_yes(site: Site, console: TestClient) -> None:
     site.must(ME)
-    form = {"_action": "/console/notifications/me/remove"}
-    asked = submit(console, "/console/guests", "/console/losses", **form).json()
+    asked = click(console, "/console/guests", "/console/notifications/me/remove")
     assert site.copies() == []
-    assert submit(console, "/console/guests", "/console/losses", **form, _agreed="yes").json() == asked
-    assert site.copies()[0]["id"] in asked["lines"][-1]
+    confirmed(console, asked)
+    assert site.copies()[0]["id"] in question_of(asked)
+
+
+def test_one_click_removes_no_snapshot(site: Site, console: TestClient) -> None:
+    site.add_snapshot()
+    asked = click(console, "/console/guests", "/console/prunes", guest_id="guest-100")
+    assert site.api.get("/api/orders", params={"kind": "prune"}).json()["items"] == []
+    assert "1 snapshot" in question_of(asked)
+    confirmed(console, asked)
+    assert len(site.api.get("/api/orders", params={"kind": "prune"}).json()["items"]) == 1
+
+
+def test_the_console_asks_again_if_the_losses_have_changed(site: Site, console: TestClient) -> None:
+    site.must(WEEK[0])
+    asked = click(console, "/console/guests", "/console/schedules/week/delete")
+    site.must("schedule change week --exclude zsh")
+    again = confirmed(console, asked)
+    assert "zsh" in question_of(again)
+    assert site.api.get("/api/schedules/week").status_code == 200
+    confirmed(console, again)
+    assert site.api.get("/api/schedules/week").status_code == 404
 
 
 def test_the_list_tells_the_copies_of_an_object_apart(site: Site) -> None:
@@ -314,9 +334,8 @@ def test_another_team_learns_no_loss_and_gets_no_copy(site: Site) -> None:
     site.must(*WEEK, ME, "guest exclude web1")
     stranger = sign_in_as(site.api, "operator", "other")
     for action in ("schedules/week/delete", "notifications/me/remove", "agents/a1/revoke", "guests/guest-100/include"):
-        assert submit(stranger, "/console/guests", "/console/losses", _action=f"/console/{action}").json() == {
-            "lines": []
-        }
+        answer = click(stranger, "/console/guests", f"/console/{action}")
+        assert (answer.status_code in {403, 404}, question_of(answer)) == (True, "")
     assert site.api.get("/api/saved-copies").json()["items"] == []
 
 
@@ -347,11 +366,9 @@ def test_the_console_asks_with_the_lines_of_the_command(
 ) -> None:
     site.add_snapshot()
     site.must(*WEEK, ME)
-    asked = submit(console, "/console/guests", "/console/losses", _action=f"/console/{action}", **fields).json()[
-        "lines"
-    ]
+    asked = question_of(click(console, "/console/guests", f"/console/{action}", **fields))
     assert asked
-    assert asked == site.must(line).stderr.splitlines()
+    assert asked == " ".join(site.must(line).stderr.splitlines())
 
 
 def test_a_restore_names_the_database_that_it_replaces(

@@ -20,7 +20,7 @@ from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.feature import UNPIN
 from tests.fakes.packaged_fleet import PackagedFleet
-from tests.support.operator_client import submit
+from tests.support.operator_client import click, submit
 
 PACKAGES = ["libweb", "libweb-common", "libms", "cart", "vim"]
 pytestmark = pytest.mark.usefixtures("sim")
@@ -104,9 +104,7 @@ def test_the_button_releases_the_whole_source_and_can_be_undone(
     sim: PackagedFleet, fleet: TestClient, console: TestClient
 ) -> None:
     action = f"/console/holds/{sim.suspects()['libweb'].id}/remove"
-    assert (
-        "with libweb-common" in submit(console, "/console/holds", "/console/losses", _action=action, _agreed="yes").text
-    )
+    assert "with libweb-common" in click(console, "/console/holds", action).text
     assert "is released, with libweb-common" in submit(console, "/console/holds", action).text
     assert list(sim.suspects()) == ["cart"]
     (copy,) = fleet.get("/api/saved-copies").json()["items"]

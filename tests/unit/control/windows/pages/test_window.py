@@ -3,7 +3,7 @@
 from fastapi.testclient import TestClient
 
 from tests.support.form_fields import fields_of
-from tests.support.operator_client import sign_in_as, submit
+from tests.support.operator_client import click, sign_in_as, submit
 from tests.unit.control.schedules.pages.test_form import alert, send, windows
 
 NEW = "/console/new-window"
@@ -28,8 +28,8 @@ def test_the_preview_finds_a_taken_name_and_an_overlap(console: TestClient, flee
     for name in ("mon", "tue"):
         added = fleet.post("/api/schedules", json={"name": name, "time": f"{name} 02:00"}).json()
     page = f"/console/windows/{added['window_id']}"
-    moved = fields_of(console.get(page).text, page) | {"step": "save", "days": ["wed"], "_action": page}
-    assert "the window of 1 schedule (tue)" in submit(console, page, "/console/losses", **moved).text
+    moved = fields_of(console.get(page).text, page) | {"step": "save", "days": ["wed"]}
+    assert "the window of 1 schedule (tue)" in click(console, page, page, **moved).text
     for step in ("preview", "save"):
         assert "There is a window" in alert(send(console, page, step=step, name="mon"))
         assert "also patches" in alert(send(console, page, step=step, days=["mon"]))
