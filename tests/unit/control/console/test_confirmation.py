@@ -65,7 +65,7 @@ def test_a_red_button_asks_even_if_no_loss_is_known(console: TestClient, fleet: 
 
 
 def test_the_question_of_a_form_comes_before_its_action(console: TestClient, fleet: TestClient) -> None:
-    schedule = fleet.post("/api/schedules", json={"name": "week", "time": "sat 02:00"}).json()["id"]
+    schedule = fleet.post("/api/schedules", json={"name": "week", "time": "tue 02:00"}).json()["id"]
     page = console.get(f"/console/schedules/{schedule}").text
     assert any(question.startswith("Run week now?") for question in questions(console, page))
     assert fleet.get("/api/schedules/week").json()["last_run"] is None
