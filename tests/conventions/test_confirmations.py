@@ -44,7 +44,7 @@ def test_a_new_form_is_confirmed_or_is_listed_as_harmless() -> None:
 
 def test_only_a_page_that_confirms_has_a_red_button_that_does_not_ask() -> None:
     found = {name for name, text in TEMPLATES.items() if re.search(r"<(button|input)[^>]*\bdanger\b", text)}
-    assert found == {"confirmation.html", "rollback.html"}, "use ui.action or ui.button"
+    assert found == {"confirmation.html", "rollback.html"}, "use ui.action or ui.submit"
 
 
 def test_no_script_asks_for_a_confirmation() -> None:
