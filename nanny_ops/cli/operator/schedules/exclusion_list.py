@@ -1,6 +1,6 @@
 """Exclusions in ``schedule change``: an option adds to its list, and only ``--unset`` ends an exclusion."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from nanny_ops.errors import SettingsError
@@ -29,8 +29,13 @@ def add(request: dict[str, Any], option: str, given: Mapping[str, Any]) -> None:
             request[part][name] = list(dict.fromkeys([*request[part].get(name, ()), *values]))
 
 
-def remove(request: dict[str, Any], option: str, word: str, guest_names: Mapping[str, str]) -> None:
-    """End one exclusion; a guest that is stored by number is also found by its name. Raises SettingsError."""
+def end(request: dict[str, Any], ended: Iterable[tuple[str, str]], guest_names: Mapping[str, str]) -> None:
+    """End exclusions, given by option and value; a VMID is also found by its guest's name. Raises SettingsError."""
+    for option, word in ended:
+        _remove(request, option, word, guest_names)
+
+
+def _remove(request: dict[str, Any], option: str, word: str, guest_names: Mapping[str, str]) -> None:
     part, names = LISTS[option]
     entries = [(name, value) for name in names for value in request[part].get(name, ())]
     found = [(name, value) for name, value in entries if _is_meant(word, name, str(value), guest_names)]

@@ -240,8 +240,7 @@ def change(
         request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
         request |= _without_none(name=rename, description=description, offline=offline)
         request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)
-        for option, value in ended:
-            exclusion_list.remove(request, option, value, stored.guest_names)
+        exclusion_list.end(request, ended, stored.guest_names)
         schedule_option.apply_terms(request, typed, reset)
         if careful:
             request = careful_defaults.completed(request)
