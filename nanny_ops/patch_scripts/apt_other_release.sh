@@ -1,5 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Keep a patch on the installed release: find the sources of a later release, hide their indexes from apt, and report them.
+# The same goes for the major release of Ceph, whose daemons cannot be downgraded and must be upgraded in a fixed order.
 #
 # A pin would not do, since the administrator's own pins may outrank it. The sources of an earlier release stay in use:
 # a patch downgrades nothing, so they cannot move the system.
@@ -8,6 +9,8 @@
 release_names='jessie stretch buster bullseye bookworm trixie forky duke sid experimental
 xenial bionic focal jammy kinetic lunar mantic noble oracular plucky questing resolute
 ascii beowulf chimaera daedalus excalibur freia ceres'
+# Clients alone, which every node has, may follow any release of Ceph.
+ceph_daemons='ceph-(mon|osd|mgr|mds)|radosgw'
 own_lists='' whole_policy='' other_releases='' release_unknown=''
 
 # Whether this system has releases. Debian's testing has no version, and a derivative such as Kali may be rolling.
@@ -28,8 +31,12 @@ own_release() { # the codename of the distribution that this system is, or is de
 # An index belongs to a later release if its codename says so and it is the distribution's own, or if it has a later
 # series of base-files, libc6 or a Proxmox product. The second rule finds private mirrors, and an upgrade that has
 # already replaced /etc/os-release. A vendor may name its suites as it likes.
+#
+# Any other index with a later major version of an installed Ceph daemon has the release "Ceph N". That says nothing
+# about the other repositories of its vendor, which have the same codename.
 later_indexes() {
-    awk -v OFS='\t' -v own="$(own_release)" -v names="$(echo "$release_names" | tr '\n' ,)" -v products="^($products)\$" -v product="$product" '
+    awk -v OFS='\t' -v own="$(own_release)" -v names="$(echo "$release_names" | tr '\n' ,)" -v products="^($products)\$" -v product="$product" \
+        -v daemons="^($ceph_daemons)(:|\$)" '
         function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
         function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
         # The part of a version that no update within a release changes; empty for other packages.
@@ -42,7 +49,16 @@ later_indexes() {
             else return ""
             return RSTART ? substr(version, 1, RLENGTH) : ""
         }
+        function major(version) { sub(/^[0-9]+:/, "", version); sub(/[^0-9].*/, "", version); return version + 0 }
+        # A version that apt ranks below the installed release, as in backports, is never chosen, so its index stays in use.
+        function find_later_ceph(    i, j, list, own_major, best) {
+            own_major = major(version[installed]); best = priority[installed]
+            for (i = 1; i < installed; i++) if (major(version[i]) == own_major && priority[i] > best) best = priority[i]
+            for (i = 1; i < installed; i++) if (major(version[i]) > own_major && priority[i] >= best)
+                for (j = split(from[i], list, " "); j > 0; j--) ceph[uri[list[j]], suite[list[j]]] = "Ceph " major(version[i])
+        }
         function close_package(    i, j, list, count, line) {
+            if (installed && name ~ daemons) find_later_ceph()
             line = installed ? series(version[installed]) : ""
             for (i = 1; installed && i <= n; i++) {
                 count = split(from[i], list, " ")
@@ -84,13 +100,14 @@ later_indexes() {
         /^[^ ]/ { close_package(); files = 0; name = $1; sub(/:$/, "", name); next }
         files { next }
         $1 == "Candidate:" { candidate = $2 ""; next }
-        /^( \*\*\*|    ) [^ ]/ { version[++n] = ($1 == "***" ? $2 : $1) ""; from[n] = ""; if ($1 == "***") installed = n; next }
+        /^( \*\*\*|    ) [^ ]/ { version[++n] = ($1 == "***" ? $2 : $1) ""; priority[n] = $NF + 0; from[n] = ""; if ($1 == "***") installed = n; next }
         n && /^ +-?[0-9]+ / && source() !~ /^\// && (source() in number) { from[n] = from[n] " " number[source()] }
         END {
             close_package()
             if (on_unstable && !has_own) exit # during a freeze, unstable has the version of the coming release
             for (i in shown) { later[i] = 1; for (j = 1; j <= last; j++) if (related(i, j)) later[j] = 1 }
             for (i in later) for (j = 1; j <= last; j++) if (uri[i] == uri[j] && suite[i] == suite[j]) component[j] = 1
+            for (i = 1; i <= last; i++) if (!(i in component) && ((uri[i], suite[i]) in ceph)) { component[i] = 1; codename[i] = ceph[uri[i], suite[i]] }
             for (i = 1; i <= last; i++) if (!(i in component)) { # what the remaining sources offer too
                 count = split(offers[i], list, " ")
                 for (j = 1; j <= count; j++) supplied[list[j]] = 1
@@ -144,9 +161,9 @@ refused_releases() {
         done
 }
 
-# Print the sources of $work/reported-later as "SUITE, SUITE in FILE; ...". A suite without packages has no index, so
+# Print the sources in a file of later_indexes as "SUITE, SUITE in FILE; ...". A suite without packages has no index, so
 # the suites of the same address and release are added.
-name_later_sources() {
+name_later_sources() { # file
     configured_sources | awk -F '\t' 'function key(uri, suite) { sub(/\/+$/, "", uri); sub(/^file:\/+/, "file:/", uri); sub(/-.*/, "", suite); return uri " " suite }
         function add(place, suite) {
             if (seen[place, suite]++) return
@@ -159,7 +176,7 @@ name_later_sources() {
             for (i = 1; i <= last; i++) if (!(key(uri[i], suite[i]) in found)) add("of " uri[i], suite[i])
             for (i = 1; i <= count && i <= 5; i++) printf "%s%s %s", (i > 1 ? "; " : ""), suites[order[i]], order[i]
             if (count > 5) printf "; and %d more files", count - 5
-        }' "$work/reported-later" -
+        }' "$1" -
 }
 how_to_upgrade() {
     if [ -n "$product" ]; then
@@ -172,11 +189,20 @@ how_to_upgrade() {
         *) echo "follow the release notes of the distribution" ;;
     esac
 }
-report_later_sources() {
-    other_releases=$(cut -f 4 "$work/reported-later" | sort -u | join ', ')
+releases_in() { # file of later_indexes
+    cut -f 4 "$1" | sort -u | join ', '
+}
+report_later_ceph() { # file of later_indexes
+    text="A patch does not upgrade Ceph to another major release, which cannot be undone."
+    text="$text Nothing is installed from these sources of $(releases_in "$1"): $(name_later_sources "$1")."
+    text="$text To stay on the installed release, which 'ceph --version' shows, use only its repository."
+    caution other_release "$(releases_in "$1")" '' "$text To upgrade, follow the upgrade guide for that release of Ceph."
+}
+report_later_sources() { # file of later_indexes
+    offered=$(releases_in "$1")
     own=$(own_release)
-    begun=$(cut -f 6 "$work/reported-later" | grep -m 1 .)
-    text="Nothing is installed from these sources: $(name_later_sources)."
+    begun=$(cut -f 6 "$1" | grep -m 1 .)
+    text="Nothing is installed from these sources: $(name_later_sources "$1")."
     if [ -z "$begun" ]; then
         text="This system runs ${own:=an earlier release}, and a patch does not upgrade it to another release. $text"
         text="$text To stay on $own, change these suites back to $own, or disable the sources. To upgrade, $(how_to_upgrade)."
@@ -186,9 +212,9 @@ report_later_sources() {
         text="$text To finish the upgrade, follow $guide."
         text="$text To go back, restore a backup: changing the sources downgrades nothing."
         ! is_installed pve-manager ||
-            caution next_boot "$other_releases" '' "The upgrade to $other_releases is unfinished. Finish it by hand before the next reboot."
+            caution next_boot "$offered" '' "The upgrade to $offered is unfinished. Finish it by hand before the next reboot."
     fi
-    caution other_release "$other_releases" '' "$text"
+    caution other_release "$offered" '' "$text"
 }
 
 # Call after the refresh, and before apt installs anything. A source from which apt would take no update, such as
@@ -207,5 +233,7 @@ stay_on_release() {
     fi
     awk -F '\t' 'NR == FNR { if ($5 != "") offers[$4] = 1; next } $4 in offers' "$work/later" "$work/later" |
         cat - "$work/refused-later" >"$work/reported-later"
-    [ ! -s "$work/reported-later" ] || report_later_sources
+    other_releases=$(releases_in "$work/reported-later")
+    if grep -v "${tab}Ceph [0-9]*$tab" "$work/reported-later" >"$work/later-system"; then report_later_sources "$work/later-system"; fi
+    if grep "${tab}Ceph [0-9]*$tab" "$work/reported-later" >"$work/later-ceph"; then report_later_ceph "$work/later-ceph"; fi
 }

@@ -81,7 +81,7 @@ class RemainingPackage:
 BY_PACKAGE_MANAGER = ("held", "pinned")
 #: The codes of a :class:`Caution` that the verdict has as reasons.
 REPOSITORY_MISSING, LEFT_FOR_NODE = "repository_missing", "left_for_node"
-#: Likewise, for a source that offers another release of the distribution; nothing is installed from that source.
+#: Likewise, for a source of another release of the distribution or Ceph; nothing is installed from that source.
 OTHER_RELEASE = "other_release"
 #: The codes for faults in a target's sources, the most serious first. Updates may exist that the script cannot find.
 SOURCE_FAULTS = (OTHER_RELEASE, REPOSITORY_MISSING)

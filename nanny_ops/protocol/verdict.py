@@ -312,7 +312,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "warning",
         "using repositories of another release",
         "note",
-        "the repositories offer another release of the distribution, which a patch does not install",
+        "the repositories offer another release of the distribution or of Ceph, which a patch does not install",
     ),
     "left_for_node": _code(
         "warning", "waiting for a node update", "pending", "some updates would not work on this node"

@@ -154,6 +154,66 @@ def test_node_takes_nothing_from_the_proxmox_and_ceph_repositories_of_the_next_r
     assert all(part in warning(notes) for part in ("/pve-9.list", "/ceph.list", "Proxmox's upgrade guide"))
 
 
+def ceph(version: str, *daemons: str) -> list[Deb]:
+    return [
+        Deb("ceph-common", version),
+        *(Deb(name, version, depends=f"ceph-common (= {version})") for name in daemons),
+    ]
+
+
+@on_debian_12
+@pytest.mark.parametrize("words", [[], ["--dist-upgrade"]], ids=["upgrade", "dist-upgrade"])
+def test_ceph_gets_its_minor_update_but_no_later_major_release(root: Root, words: list[str]) -> None:
+    daemons, proxmox = ("ceph-mon", "ceph-osd"), head("bookworm", "Proxmox")
+    install(root, *NODE, *ceph("18.2.7-pve1", *daemons))
+    publish(root, "pve", [replace(NODE[1], version="8.4.14")], proxmox)
+    publish(root, "reef", ceph("18.2.8-pve1", *daemons), proxmox)
+    publish(root, "squid", ceph("19.2.3-pve1", *daemons), proxmox)
+    publish(root, "tentacle", ceph("20.2.0-pve1", *daemons), proxmox)
+    code, names, notes = root.patch(*words)
+    assert {root.version(name) for name in ("ceph-common", *daemons)} == {"18.2.8-pve1"}
+    assert (code, names, notes.left) == (0, sorted([*ALL, "ceph-common", *daemons, "pve-manager"]), [])
+    assert [(caution.code, caution.subject) for caution in notes.cautions] == [("other_release", "Ceph 20")]
+    assert "/tentacle.list" in warning(notes)
+    assert "/reef.list" not in warning(notes)
+
+
+@on_debian_12
+def test_ceph_stays_when_a_pinned_later_release_has_replaced_its_source(root: Root) -> None:
+    install(root, *NODE, *ceph("18.2.7-pve1", "ceph-osd"))
+    publish(root, "pve", NODE, head("bookworm", "Proxmox"))
+    publish(root, "pve-9", NEXT_NODE, head("trixie", "Proxmox"))
+    publish(root, "squid", ceph("19.2.3-pve1", "ceph-osd"), head("bookworm", "Proxmox"))
+    root.write("/etc/apt/preferences.d/ceph", "Package: ceph*\nPin: version 19.*\nPin-Priority: 1001\n")
+    assert root.patch("--only=ceph-osd")[1] == []
+    code, names, notes = root.patch("--dist-upgrade")
+    assert (code, names, root.version("ceph-osd")) == (0, ALL, "18.2.7-pve1")
+    assert [caution.subject for caution in notes.cautions] == ["trixie", "Ceph 19"]
+
+
+@on_debian_12
+def test_node_without_ceph_daemons_gets_the_client_of_a_later_release(root: Root) -> None:
+    install(root, *NODE, *ceph("16.2.15+ds-0+deb12u1"))
+    publish(root, "pve", NODE, head("bookworm", "Proxmox"))
+    publish(root, "squid", ceph("19.2.3-pve1", "ceph-osd"), head("bookworm", "Proxmox"))
+    code, _, notes = root.patch()
+    assert (code, root.version("ceph-common"), notes.cautions) == (0, "19.2.3-pve1", [])
+
+
+@on_debian_12
+def test_backports_stay_in_use_while_apt_would_not_take_their_ceph(root: Root) -> None:
+    install(root, Deb("tool", "1"), *ceph("16.2.15", "ceph-osd"))
+    publish(root, "own", ceph("16.2.15", "ceph-osd"), head("bookworm"))
+    backports = head("bookworm-backports", "Debian Backports") + "NotAutomatic: yes\nButAutomaticUpgrades: yes\n"
+    publish(root, "backports", [Deb("tool", "2"), *ceph("18.2.7", "ceph-osd")], backports)
+    code, names, notes = root.patch("--dry-run")
+    assert (code, names, warning(notes)) == (0, sorted([*ALL, "tool"]), "")
+    root.run("rm /etc/apt/sources.list.d/own.list")
+    code, names, notes = root.patch("--dry-run")
+    assert (code, names) == (0, ALL)
+    assert "Ceph 18" in warning(notes)
+
+
 @on_debian_12
 def test_partly_upgraded_node_is_neither_upgraded_further_nor_offered_for_a_reboot(root: Root) -> None:
     """base-files is among the first packages of an upgrade, so the node already calls itself Debian 13."""
