@@ -22,6 +22,8 @@ LINE = re.compile(rb'^\. "\$\{0%/\*\}/([a-z_]+)\.sh"\n', re.MULTILINE)
 _PARAMETERS = re.compile(r"^(\w+\(\) [{(]) # .*", re.MULTILINE)
 #: The last line that :func:`next_boot_script` prints; without it, the check was cut off.
 NEXT_BOOT_END = "checked"
+#: The line by which :func:`next_boot_script` asks for :func:`network_script`; both do not fit into one request to a VM.
+NEXT_BOOT_NODE = "is a node"
 
 
 def assembled(script: str) -> bytes:
@@ -65,7 +67,12 @@ def _common_function(name: str) -> str:
 
 def next_boot_script() -> str:
     """Return a script that prints what the next boot of a target would lack, a problem on each line."""
-    return _boot_script("if read_kernels; then boot_problems; fi")
+    return _boot_script(f"check_network() {{ echo {NEXT_BOOT_NODE}; }}; if read_kernels; then boot_problems; fi")
+
+
+def network_script() -> str:
+    """Return a script that prints what the network of a node would lack after the next boot, in the same form."""
+    return _boot_script("check_network", ("boot_network.sh",))
 
 
 def kernel_script() -> str:
@@ -74,10 +81,9 @@ def kernel_script() -> str:
 
 
 @cache  # each look at a target sends it
-def _boot_script(check: str) -> str:
+def _boot_script(check: str, parts: tuple[str, ...] = ("boot_loader.sh", "boot_devices.sh")) -> str:
     in_container = _common_function("in_container")
-    parts = ("next_boot.sh", "boot_loader.sh", "boot_devices.sh", "boot_network.sh")
-    functions = _PARAMETERS.sub(r"\1", "".join((FOLDER / name).read_text("ascii") for name in parts))
+    functions = _PARAMETERS.sub(r"\1", "".join((FOLDER / name).read_text("ascii") for name in ("next_boot.sh", *parts)))
     run = f"{{ {check}; echo {NEXT_BOOT_END}; }} | unaccepted"
     return compact(f"export LC_ALL=C\nroot=${{NANNY_ROOT:-}}\n{in_container}{functions}{run}")
 

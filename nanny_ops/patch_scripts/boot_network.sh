@@ -3,18 +3,24 @@
 # its limits. Only the loss of something that works now is a problem, so entries for removed cards are harmless. A form
 # that is not understood here, such as a template or a pattern of ports, is no problem either.
 
-# Print the lines of an interfaces file and of the files that it includes, each after a tag. The caller empties "sourced".
+has_ifupdown2() {
+    case $(readlink -f "$root/sbin/ifquery") in */share/ifupdown2/*) return 0 ;; *) return 1 ;; esac
+}
+# Print the lines of an interfaces file and of the files that it includes as they are written, each after a tag. That shows
+# what the administrator meant, and in which file. It decides on the next boot only where ifquery cannot: on a node with
+# the older ifupdown, and in files with code for a template engine, which ifquery would run. The caller empties "sourced".
 interface_lines() { # tag, file
     case $sourced in *"<$2>"*) return 0 ;; esac
     sourced="$sourced<$2>"
     content=$(cat "$2" 2>/dev/null) || { echo "$1 unreadable ${2#"$root"}" && return; }
+    case $content in *%*) ! printf '%s\n' "$content" | grep -q -a -E '^[[:space:]]*%|<%|\$\{' || echo "$1 has-code" ;; esac
     echo "$1 file ${2#"$root"}"
     while read -r word rest; do
         case $word in source | source-directory) ;; *) printf '%s\n' "$1 $word $rest" && continue ;; esac
         case $rest in /*) rest=$root$rest ;; *) rest=${2%/*}/$rest ;; esac
         [ "$word" = source ] || rest="$rest/*"
         for included in $rest; do
-            case $rest:${included##*/} in *:*[!A-Za-z0-9_-]*) [ "$word" = source ] || continue ;; esac
+            case $rest:${included##*/} in *:*[!A-Za-z0-9_-]*) [ "$word" = source ] || has_ifupdown2 || continue ;; esac
             if [ -f "$included" ]; then (interface_lines "$1" "$included"); fi
         done
         echo "$1 file ${2#"$root"}"
@@ -22,6 +28,24 @@ interface_lines() { # tag, file
 $(printf '%s\n' "$content" | awk '{ sub(/\r$/, ""); sub(/^\357\273\277/, "") } $1 ~ /^#/ { next }
     sub(/\\[ \t]*$/, " ") { start = start $0; next } { $0 = start $0; start = ""; sub(/[ \t]#.*/, "") } NF { print }')
 END
+}
+# Without --check or --with-defaults, ifquery runs no hook and no command of an entry. The boot runs in the root directory.
+query_interfaces() { # options of ifquery
+    (cd / && PYTHONDONTWRITEBYTECODE=1 timeout 20 "$root/sbin/ifquery" "$@")
+}
+# Print the entries as ifupdown2 reads them, and an "auto" line for each interface that the boot starts.
+queried_lines() { # file
+    # "auto all" shows the entries without that line too, such as a bond below a bridge. ifquery fails if there is no entry.
+    if ! answer=$(printf 'auto all\nsource %s\niface lo\n' "$1" | query_interfaces -a -i - 2>&1); then
+        echo "failure $(printf '%s\n' "$answer" | tail -n 1 | cut -c 1-200)"
+        return
+    fi
+    # ifquery skips a file that it cannot read, and shows that only by a warning.
+    printf '%s\n' "$answer" | sed -n -e '/Is a directory/d' -e 's/^warning: error processing file /next unreadable /p' \
+        -e 's/^vlan /iface /' -e 's/^\(iface \|[[:space:]]\)/next &/p'
+    # An empty list is a failure too. After any failure, the interfaces in use are reported as not started.
+    { query_interfaces -l -i "$1"; query_interfaces -l --allow=hotplug --allow=mgmt --allow=ovs -i "$1"; } 2>/dev/null </dev/null |
+        sed 's/^/next auto /'
 }
 # Print the names that udev will give: "name", the name, whether its file is newer than the boot, and the MAC addresses.
 assigned_names() {
@@ -43,7 +67,13 @@ network_facts() { # file of the next boot
     { ip -4 route show default || echo failed; ip -6 route show default; } 2>/dev/null | sed 's/^/route /'
     assigned_names
     sourced=''
-    [ ! -e "$root$1" ] || (interface_lines next "$root$1")
+    written=$([ ! -e "$root$1" ] || interface_lines next "$root$1")
+    if has_ifupdown2 && ! printf '%s\n' "$written" | grep -q -x 'next has-code'; then
+        printf '%s\n' "$written" | sed 's/^next/written/'
+        queried_lines "$root$1"
+    else
+        printf '%s\n' "$written"
+    fi
     interface_lines now "$root/etc/network/interfaces"
 }
 
@@ -85,36 +115,76 @@ function reaches_card(name,    other) {
     return 0
 }
 '
+# awk: whether the value of a line is valid. ifupdown2 takes a comment after it for a part of the value.
+# shellcheck disable=SC2016
+awk_values='function is_ipv4(text,    part, i) {
+    if (split(text, part, ".") != 4) return 0
+    for (i = 1; i <= 4; i++) if (part[i] !~ /^(0|[1-9][0-9]*)$/ || part[i] + 0 > 255) return 0
+    return 1
+}
+function is_ipv6(text,    part, count, gaps, i) {
+    if (match(text, /:[^:]*\.[^:]*$/) && is_ipv4(substr(text, RSTART + 1))) text = substr(text, 1, RSTART) "0:0"
+    if (text ~ /:::|^:[^:]|[^:]:$/) return 0
+    gaps = gsub(/::/, ":0:", text); sub(/^:/, "", text); sub(/:$/, "", text)
+    count = split(text, part, ":")
+    for (i = 1; i <= count; i++) if (part[i] !~ /^[0-9A-Fa-f]+$/ || length(part[i]) > 4) return 0
+    return gaps == 0 ? count == 8 : gaps == 1 && count <= 8
+}
+function is_mask(text, bits) {
+    if (text ~ /^[0-9]+$/) return text + 0 <= bits
+    return is_ipv4(text) && (text ".") ~ /^(255\.)*((128|192|224|240|248|252|254)\.)?(0\.)*$/
+}
+function is_valid(key,    part, count) {
+    if (key == "netmask") return NF == 3 && is_mask($3, 128)
+    # The gateway is passed to ip, which takes further options.
+    if (key == "gateway") return (is_ipv4($3) || is_ipv6($3)) && !/#/ && (NF == 3 || $4 ~ /^(dev|metric|mtu|onlink|proto|src|table)$/)
+    count = split($3, part, "/")
+    return NF == 3 && count <= 2 && (is_ipv4(part[1]) || is_ipv6(part[1])) && (count == 1 || is_mask(part[2], part[1] ~ /:/ ? 128 : 32))
+}
+'
 # awk: the entries of the files. "lower" has the interfaces that an entry is built on.
 # shellcheck disable=SC2016
-awk_entries='function build_on(upper, name,    base) {
+awk_entries='function build_on(upper, name, is_exclusive,    base) {
     base = name; sub(/\..*/, "", base)
     # Proxmox VE writes the file of the SDN again at the boot, with the new names.
     if (source ~ /\/sdn$/ && is_renamed(base)) name = cards[base] substr(name, length(base) + 1)
-    if (name != "none") { name = actual(name); lower[upper] = lower[upper] " " name; is_port[name] = 1 }
+    if (name == "none") return
+    name = actual(name); lower[upper] = lower[upper] " " name; is_port[name] = 1
+    if (is_exclusive) takes[upper, name] = 1
 }
+$1 == "failure" { failure = substr($0, 9); has_failed = 1 }
+$1 == "written" && $2 == "file" { source = $3 }
+$1 == "written" && $2 == "iface" { sub(/:.*/, "", $3); if (!($3 in written_in)) written_in[$3] = source }
+$1 == "written" { is_queried = 1 }
 $1 == "now" && $2 == "iface" { sub(/:.*/, "", $3); was_defined[actual($3)] = 1 }
 $1 == "now" && $2 == "gateway" { had_gateway = 1 }
 $1 == "next" {
     key = $2; gsub(/_/, "-", key)
-    if (key == "unreadable") unreadable = $3
+    # A netmask counts only for an address without a prefix length.
+    if ((key ~ /^(address|gateway)$/ || key == "netmask" && (entry in needs_mask)) && !is_valid(key)) { $1 = $1; invalid[entry] = substr($0, 6, 80) }
+    if (key == "unreadable") { unreadable = $3; is_undecodable = /codec/ }
     else if (key == "file") { source = $3; entry = "" }
     else if (key ~ /^(<?%|mapping$|rename$)/ || key ~ /^(auto|iface)$/ && $0 ~ /[[$=]| inherits | all *$/) is_template = 1
     else if (key ~ /^(auto$|allow-)/) for (i = 3; i <= NF; i++) { sub(/:.*/, "", $i); is_auto[actual($i)] = 1 }
     else if (key == "iface") {
         sub(/:.*/, "", $3); entry = actual($3)
+        if (is_queried) source = ($3 in written_in) ? written_in[$3] : file
         if (!(entry in origin)) { origin[entry] = source; entries[++total] = entry }
         if ($5 ~ /^(dhcp|auto|ppp)$/) is_addressed[entry] = is_routed[entry] = 1
         if ($5 ~ /^(loopback|ppp|tunnel|v4tunnel)$/) is_given[entry] = 1
     }
-    else if (key == "address") { sub(/\/.*/, "", $3); is_addressed[entry] = 1; if (tolower($3) in holder) heir[entry, holder[tolower($3)]] = 1 }
+    else if (key == "address") {
+        if (!sub(/\/.*/, "", $3)) needs_mask[entry] = 1
+        is_addressed[entry] = 1
+        if (tolower($3) in holder) heir[entry, holder[tolower($3)]] = 1
+    }
     else if (key == "gateway") is_routed[entry] = 1
     else if (key ~ /^(bridge-ports|(bond-)?slaves|ovs-(ports|bonds)|vlan-raw-device)$/) {
         is_built[entry] = 1
         if ($0 ~ / (regex|glob|all)( |$)|[[$]/) is_given[entry] = 1
-        else for (i = 3; i <= NF; i++) build_on(entry, $i)
+        else for (i = 3; i <= NF; i++) build_on(entry, $i, key != "vlan-raw-device")
     }
-    else if (key ~ /^(bond-master|ovs-bridge)$/) { is_built[$3] = 1; build_on($3, entry); if (key == "ovs-bridge") switch_of[entry] = $3 }
+    else if (key ~ /^(bond-master|ovs-bridge)$/) { is_built[$3] = 1; build_on($3, entry, 1); if (key == "ovs-bridge") switch_of[entry] = $3 }
     else if (key == "ovs-type" && $3 == "OVSIntPort") is_internal[entry] = 1
     else if (key == "ovs-type" && $3 == "OVSBridge") is_built[entry] = 1
     else if (key ~ /^(link-type|vxlan-id|vrf-table|tunnel-mode)$/ || key == "ovs-type" && $3 ~ /Patch|Tunnel/) is_given[entry] = 1
@@ -173,18 +243,37 @@ function check_entry(name) {
     report(name, name " would not come up: " origin[name] (index(missing " ", " " name " ") == 1 ? " configures" : " builds it on") missing \
         ", which the next boot will not have. " remedy(origin[name]) " \047ip link\047 lists the interfaces.")
 }
+function check_values(name) {
+    if (!(name in invalid) || !(name in is_started) || !(name in has_address) && !replaces_connected(name)) return
+    report(name, name " would not get its " (invalid[name] ~ /^gateway/ ? "gateway" : "address") ": " origin[name] " has the invalid line \047" \
+        invalid[name] "\047. " (invalid[name] ~ /#/ ? "A comment needs a line of its own. " : "") remedy(origin[name]))
+}
+# A port belongs to one bridge or bond, and the order of the start decides which one keeps it.
+function check_ports(name,    names, count, i, other) {
+    if (!(name in is_started) || !replaces_connected(name)) return
+    for (count = split(lower[name], names, " "); count > 0; count--) for (i = 1; i <= total; i++) {
+        other = entries[i]
+        if (other == name || !(other in is_started) || !((name, names[count]) in takes) || !((other, names[count]) in takes)) continue
+        if (names[count] ~ /^#/ || !connects(names[count]) || ((other, name) in is_rival)) continue
+        is_rival[name, other] = 1
+        report(name, name " could lose its port " names[count] ", which " origin[other] " also gives to " other ". " remedy(origin[other]))
+    }
+}
 function has_heir(name,    i) {
     for (i = 1; i <= total; i++) if (((entries[i], name) in heir) && (entries[i] in is_started)) return 1
     return 0
 }
 function check_used(name) {
     if ((name in is_started) || (name in is_given) || is_renamed(name) || !(name in has_guests) && (!(name in has_address) || has_heir(name))) return
-    if (name in origin) report(name, name " is in use, but would not come up: " origin[name] " lacks the line \047auto " name "\047. " remedy(origin[name]))
+    if (name in origin) report(name, name " is in use, but would not come up: " origin[name] " lacks the line \047auto " name "\047 above its entry, or a comment with a backslash at its end hides that line. " remedy(origin[name]))
     else if ((name in has_guests) && (name in was_defined)) report(name, "Guests use the bridge " name ", which " file " no longer has. " remedy(file))
 }
 END {
     if (is_unlisted) { report("network", "The network interfaces or routes cannot be listed, so their configuration was not checked. See why \047ip address\047 or \047ip route\047 fails."); exit }
-    if (unreadable != "") { report("network", unreadable " cannot be read, so the network of the next boot is unknown. Repair that file."); exit }
+    if (has_failed) report("network", "ifquery has failed or timed out, so the network of the next boot is unknown. See why \047ifquery -a -i " file "\047 fails. " failure)
+    if (is_undecodable) report("network", "No interface of " unreadable " would come up, because it has a character that is not UTF-8, perhaps in a comment. " remedy(unreadable))
+    if (unreadable != "") report("network", unreadable " cannot be read, so the network of the next boot is unknown. Repair that file.")
+    if ("network" in is_reported) exit
     if (is_template) exit
     for (name in is_auto) start(name)
     for (i = 1; i <= total; i++) if ((entries[i] in switch_of) && (switch_of[entries[i]] in is_started)) start(entries[i])
@@ -196,6 +285,8 @@ END {
     }
     if (main in origin) check_entry(main)
     for (i = 1; i <= total; i++) check_entry(entries[i])
+    if (main in origin) check_ports(main)
+    for (i = 1; i <= total; i++) { check_values(entries[i]); check_ports(entries[i]) }
     for (name in kind) check_used(name)
     if (main == "" || is_explained || !(main in was_defined) && !(is_sole && reaches_card(main))) exit
     if (!keeps_main) report(main, "The node is connected through " main ", but " file " gives that interface no " \
@@ -227,10 +318,32 @@ networking_obstacle() {
         echo "is disabled. Run 'systemctl enable networking'."
     fi
 }
+
+# Read the objects of the SDN below a path of the API. If one is pending or the call fails, report that and end check_sdn.
+applied_sdn() { # path; sets "objects"
+    if ! objects=$(timeout 20 pvesh get "/cluster/sdn/$1" --pending 1 --output-format json 2>/dev/null </dev/null); then
+        boot_problem sdn "The boot applies pending changes of the SDN, and they cannot be listed. See why 'pvesh get /cluster/sdn/$1 --pending 1' fails."
+        exit 0
+    fi
+    printf '%s\n' "$objects" | grep -q -E '"state" *: *"(new|changed|deleted)"' || return 0
+    boot_problem sdn "The boot would apply pending changes of the SDN (${1%/all}). Apply or revert them under Datacenter > SDN."
+    exit 0
+}
+# Proxmox VE 9 commits the pending SDN configuration of the whole cluster at the boot of any node. The interfaces that
+# result are unknown until then, so every pending change is a problem.
+check_sdn() (
+    sdn=$root/etc/pve/sdn
+    is_enabled_unit pve-sdn-commit.service || exit 0
+    [ -e "$sdn/.running-config" ] || grep -q -s . "$sdn"/*.cfg || exit 0
+    for path in zones controllers fabrics/all vnets; do applied_sdn "$path"; done
+    # The subnets take a slow call for each VNet, which is needless if their file is older than the last commit.
+    [ -e "$sdn/subnets.cfg" ] && [ -z "$(find "$sdn/.running-config" -newer "$sdn/subnets.cfg" 2>/dev/null)" ] || exit 0
+    for vnet in $(printf '%s\n' "$objects" | grep -o -E '"vnet" *: *"[A-Za-z0-9]+"' | cut -d '"' -f 4); do applied_sdn "vnets/$vnet/subnets"; done
+)
 check_network() (
-    [ -d "$root/etc/pve" ] || grep -q -s -x 'Package: pve-manager' "$root/var/lib/dpkg/status" || exit 0
     # The name "network" accepts the problems of all interfaces.
     [ -n "$(boot_problem network - | unaccepted)" ] || exit 0
+    check_sdn
     obstacle=$(networking_obstacle)
     if [ -n "$obstacle" ]; then
         has_other_network_manager || boot_problem network "No network interface would come up, because networking.service $obstacle"
@@ -241,6 +354,6 @@ check_network() (
     [ ! -f "$root$file.new" ] || file=$file.new
     if has_networking_unit && ! has_other_network_manager; then is_sole=1; fi
     [ -e "$root$file" ] || [ "$is_sole" = 1 ] || exit 0
-    network_facts "$file" | awk -v file="$file" -v is_sole="$is_sole" "$awk_links$awk_entries$awk_losses" ||
+    network_facts "$file" | awk -v file="$file" -v is_sole="$is_sole" "$awk_links$awk_values$awk_entries$awk_losses" ||
         boot_problem network "The check of $file has failed, so the network of the next boot is unknown."
 )

@@ -5,7 +5,7 @@
 # VM, that must stay below 64 KiB after URL encoding.
 #
 # A problem is a line with a name, a tab, and sentences that include the remedy. The name is that of a module or of a
-# network interface, or else "initramfs", "loader", "root", "fstab" or "network". The administrator accepts a problem by
+# network interface, or else "initramfs", "loader", "root", "fstab", "network" or "sdn". The administrator accepts a problem by
 # writing its name into /etc/nanny-ops/next-boot-ignore.
 
 boot_problem() { # name, sentences
@@ -348,7 +348,7 @@ unaccepted() {
 # Check what is the same for every kernel.
 check_settings() {
     check_fstab
-    check_network
+    if [ -d "$root/etc/pve" ] || grep -q -s -x 'Package: pve-manager' "$root/var/lib/dpkg/status"; then check_network; fi
 }
 boot_problems() { # after read_kernels
     if [ -n "$(pinned_kernels)" ] && [ ! -e "$root/boot/vmlinuz-$next" ]; then

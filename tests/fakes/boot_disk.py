@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from nanny_ops.machine.run import run
-from nanny_ops.patch_scripts.assembled import NEXT_BOOT_END, next_boot_script
+from nanny_ops.patch_scripts.assembled import NEXT_BOOT_END, NEXT_BOOT_NODE, network_script, next_boot_script
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import path_for
 
@@ -108,5 +108,7 @@ class BootDisk:
     def problems(self, shell: Sequence[str] = ("dash",)) -> dict[str, str]:
         """Return the sentences of the check before a reboot, by the name of the problem."""
         *lines, last = self.shell("set -u\n" + next_boot_script(), shell).splitlines()
+        if lines[-1:] == [NEXT_BOOT_NODE]:
+            *lines, last = *lines[:-1], *self.shell("set -u\n" + network_script(), shell).splitlines()
         assert last == NEXT_BOOT_END
         return dict(line.split("\t") for line in lines)

@@ -1,8 +1,10 @@
 """Run the check of the next boot, ``patch_scripts/next_boot.sh``, just before the reboot of a host or a VM."""
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
 
 from nanny_ops.errors import (
     GuestAgentForbids,
@@ -15,7 +17,13 @@ from nanny_ops.errors import (
 from nanny_ops.machine.run import run
 from nanny_ops.machine.targets.target import STANDARD_PATH, Run, Target
 from nanny_ops.machine.targets.vm_exec import VmExec
-from nanny_ops.patch_scripts.assembled import NEXT_BOOT_END, kernel_script, next_boot_script
+from nanny_ops.patch_scripts.assembled import (
+    NEXT_BOOT_END,
+    NEXT_BOOT_NODE,
+    kernel_script,
+    network_script,
+    next_boot_script,
+)
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.step_end import StepEnd
 
@@ -37,13 +45,19 @@ class NextBoot:
     text: str = ""
 
 
+class _Output(Protocol):
+    @property
+    def stdout(self) -> bytes: ...
+    @property
+    def stderr(self) -> bytes: ...
+
+
 def of_target(target: Target) -> NextBoot:
     """Check a target in which programs are known to run."""
     try:
-        result = target.command(["sh", "-c", next_boot_script()], SECONDS)
+        return _check(lambda script: target.command(["sh", "-c", script], SECONDS))
     except (MachineError, OSError) as error:
         return _unread(str(error))
-    return _parse(result.stdout, result.stderr)
 
 
 def of_kernel(version: str, root: Path = Path("/"), runner: Run = run) -> NextBoot:
@@ -64,19 +78,27 @@ def of_vm(inside: VmExec) -> NextBoot:
         ostype = str(config.get("ostype", ""))
         if ostype.startswith("w") or _DIRECT_KERNEL_BOOT.search(str(config.get("args", ""))):
             return NextBoot()
-        ended = inside.sh(f"PATH={STANDARD_PATH}\n{next_boot_script()}", seconds=SECONDS)
+        return _check(lambda script: inside.sh(f"PATH={STANDARD_PATH}\n{script}", seconds=SECONDS))
     except (GuestAgentOff, GuestAgentForbids, GuestProgramMissing, ProxmoxForbidden) as error:
         return unchecked(error.message)
     except GuestAgentSilent as error:
         return _unread(error.message) if ostype in _LINUX else unchecked(error.message)
     except MachineError as error:
         return _unread(error.message)
-    return _parse(ended.stdout, ended.stderr)
 
 
 def unchecked(why: str) -> NextBoot:
     """Return the result for a VM that is out of the check's reach."""
     return NextBoot(text=f"{NOT_CHECKED} {why}")
+
+
+def _check(run_script: Callable[[str], _Output]) -> NextBoot:
+    boot = run_script(next_boot_script())
+    if NEXT_BOOT_NODE.encode() not in boot.stdout.splitlines():
+        return _parse(boot.stdout, boot.stderr)
+    # The network is checked last, so only the end of the second script shows that the check is complete.
+    network = run_script(network_script())
+    return _parse(boot.stdout.partition(f"{NEXT_BOOT_NODE}\n".encode())[0] + network.stdout, network.stderr)
 
 
 def _unread(why: str) -> NextBoot:

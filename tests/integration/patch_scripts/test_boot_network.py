@@ -1,8 +1,13 @@
 """A node whose network would not come up is not rebooted, and harmless files raise no alarm.
 
-The interfaces are described in the format of ``ip -o -d link``; the last test has real ones.
+The interfaces are described in the format of ``ip -o -d link``; one test has real ones. These nodes lack ifupdown2;
+``test_boot_ifupdown2.py`` gives the same files to the real program.
 """
 
+import ipaddress
+import json
+import os
+import random
 import shutil
 import time
 from collections.abc import Sequence
@@ -11,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.run import run
+from nanny_ops.patch_scripts.assembled import FOLDER
 from tests.fakes.boot_disk import NEW, OLD, BootDisk
 from tests.integration.patch_scripts.test_next_boot import reported
 from tests.support.processes import TIME_LIMIT
@@ -64,6 +70,11 @@ HARMLESS = {
     "comments": (PLAIN, "# a path\\; " + MAIN + "eno1 # was eno9; #bridge-ports eno9"),
     "continuation": (PLAIN, MAIN + "eno9 \\; eno1"),
     "two families": (PLAIN, SOUND + "iface vmbr0 inet6 static; address 2001:db8::2/64; auto vmbr0:1; iface vmbr0:1"),
+    "a netmask": (PLAIN, SOUND.replace("/24", "; netmask 255.255.255.0")),
+    "a gateway with a metric": (PLAIN, SOUND.replace(".2.1;", ".2.1 metric 5;")),
+    "an invalid address of a removed card": (PLAIN, SOUND + "auto eno8; iface eno8 inet static; address 10.0.0.300/8"),
+    "a port of an entry that is not started": (PLAIN, SOUND + "iface vmbr1 inet manual; bridge-ports eno1"),
+    "a VLAN beside a port": (PLAIN, SOUND + "auto office; iface office; vlan-id 10; vlan-raw-device eno1"),
     "a port from a command": (PLAIN, MAIN + "up0; pre-up ip link add up0 link eno1 type macvlan"),
     "a port added by a command": (PLAIN, MAIN + "none; post-up ip link set eno1 master vmbr0"),
     "VXLAN": (GUESTS, SOUND + SECOND + "vxlan_a; iface vxlan_a; vxlan-id 5"),
@@ -93,6 +104,9 @@ HARMFUL = {
     "no auto": (PLAIN, SOUND.removeprefix("auto vmbr0; "), "vmbr0", "'auto vmbr0'"),
     "no port": (PLAIN, MAIN + "none", "vmbr0", "no port"),
     "no address": (PLAIN, "auto vmbr0; iface vmbr0 inet manual; bridge-ports eno1", "vmbr0", "no address"),
+    "an invalid netmask": (PLAIN, SOUND.replace("/24", "; netmask 255.0.255.0"), "vmbr0", "netmask 255.0.255.0"),
+    "an invalid second address": (PLAIN, SOUND + "iface vmbr0 inet6 static; address 2001:db8:::2/64", "vmbr0", ":::2"),
+    "a port of a bond too": (PLAIN, SOUND + "auto bond0; iface bond0; bond-slaves eno1 eno2", "vmbr0", "to bond0"),
     "an empty file": (PLAIN, "", "vmbr0", "no entry"),
     "a port in a comment": (PLAIN, MAIN + "eno9 # eno1", "vmbr0", "eno9"),
 }
@@ -272,4 +286,79 @@ def test_a_route_from_a_router_advertisement_needs_no_entry(tmp_path: Path) -> N
     disk = node(tmp_path, GUESTS, SOUND.replace("gateway", "#") + SECOND + "eno3")
     (tmp_path / "-4 route show default").write_text("")
     (tmp_path / "-6 route show default").write_text("default via fe80::1 dev vmbr1 proto ra metric 1024\n")
+    assert disk.problems() == {}
+
+
+def is_address(text: str) -> bool:
+    try:
+        ipaddress.ip_interface(text)
+    except ValueError:
+        return False
+    return True
+
+
+def test_an_address_is_valid_if_python_accepts_it(tmp_path: Path) -> None:
+    chance, texts = random.Random(1), []
+    sound = ("192.0.2.10/24", "10.0.0.255", "2001:db8::2/64", "::1", "fd00::", "1:2:3:4:5:6:7:8/128", "::ffff:10.0.0.1")
+    for _ in range(3000):
+        text = chance.choice(sound)
+        for _ in range(chance.randrange(3)):
+            at = chance.randrange(len(text) + 1)
+            text = text[:at] + chance.choice(["", *"0139afg.:/", "::"]) + text[at + chance.randrange(2) :]
+        texts.append(text)
+    (tmp_path / "lines").write_text("".join(f"next address {text}\n" for text in texts))
+    script = f""". {FOLDER}/boot_network.sh; awk "$awk_values"'{{ print is_valid($2) }}' {tmp_path}/lines"""
+    answers = BootDisk(tmp_path).shell(script).split()
+    assert [text for text, answer in zip(texts, answers, strict=True) if (answer == "1") != is_address(text)] == []
+
+
+APPLIED_SDN = {
+    "zones": [{"zone": "office", "type": "vlan", "bridge": "vmbr0"}],
+    "controllers": [],
+    "fabrics/all": {"fabrics": [], "nodes": []},
+    "vnets": [{"vnet": "sales", "zone": "office", "alias": '"state":"new"'}],
+    "vnets/sales/subnets": [{"subnet": "office-10.0.0.0-24", "vnet": "sales"}],
+}
+SDN_UNIT = "etc/systemd/system/multi-user.target.wants/pve-sdn-commit.service"
+
+
+def sdn_node(folder: Path, changed: dict[str, object]) -> BootDisk:
+    """Return a node whose pvesh has these answers; it fails for a path whose answer is None."""
+    disk = node(folder, PLAIN, SOUND)
+    disk.link(SDN_UNIT, "/lib/unit")
+    os.utime(disk.write("etc/pve/sdn/.running-config"), (1, 1))
+    disk.write("etc/pve/sdn/subnets.cfg")
+    for path, answer in (APPLIED_SDN | changed).items():
+        if answer is not None:
+            disk.write(f"api/get /cluster/sdn/{path} --pending 1 --output-format json", json.dumps(answer))
+    disk.program("pvesh", f'exec cat "{disk.root}/api/$*"')
+    return disk
+
+
+@pytest.mark.parametrize("path", APPLIED_SDN)
+@pytest.mark.parametrize("state", ["new", "changed", "deleted"])
+def test_a_pending_change_of_the_sdn_is_a_problem(tmp_path: Path, path: str, state: str) -> None:
+    pending = [{"state": state, "pending": {}}]
+    disk = sdn_node(tmp_path, {path: {"fabrics": [], "nodes": pending} if path == "fabrics/all" else pending})
+    assert "Apply or revert them" in disk.problems()["sdn"]
+    assert [(one.code, one.subject) for one in reported(disk, "report_next_boot")] == [("next_boot", "sdn")]
+
+
+@pytest.mark.parametrize("path", APPLIED_SDN)
+def test_an_sdn_that_cannot_be_listed_is_a_problem(tmp_path: Path, path: str) -> None:
+    assert f"pvesh get /cluster/sdn/{path} " in sdn_node(tmp_path, {path: None}).problems()["sdn"]
+
+
+def test_an_applied_sdn_is_no_problem(tmp_path: Path) -> None:
+    assert sdn_node(tmp_path, {}).problems() == {}
+
+
+def test_an_sdn_is_not_listed_if_the_boot_commits_nothing(tmp_path: Path) -> None:
+    disk = sdn_node(tmp_path, {"zones": None})
+    (disk.root / SDN_UNIT).unlink()  # as on Proxmox VE 8
+    assert disk.problems() == {}
+    disk.link(SDN_UNIT, "/lib/unit")
+    (disk.root / "etc/pve/sdn/.running-config").unlink()
+    assert list(disk.problems()) == ["sdn"]
+    shutil.rmtree(disk.root / "etc/pve/sdn")
     assert disk.problems() == {}

@@ -9,7 +9,7 @@ from urllib.parse import quote_plus
 import pytest
 
 from nanny_ops.machine.packages import note
-from nanny_ops.patch_scripts.assembled import FOLDER, next_boot_script
+from nanny_ops.patch_scripts.assembled import FOLDER, network_script, next_boot_script
 from nanny_ops.protocol.patch_report import Caution
 from tests.fakes.boot_disk import NETWORK, NEW, OLD, BootDisk, grub_menu, initramfs
 from tests.support.shells import SHELLS
@@ -45,6 +45,7 @@ def reported(disk: BootDisk, call: str, plan: str = "") -> list[Caution]:
 
 def test_the_script_fits_into_a_request_to_the_guest_agent() -> None:
     assert len(quote_plus(next_boot_script())) < 60_000
+    assert len(quote_plus(network_script())) < 60_000
 
 
 @pytest.mark.parametrize("shell", [("dash",), ("bash",)])

@@ -1,6 +1,6 @@
 """Which VMs the check of the next boot refuses, and which are out of its reach."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.errors import GuestAgentOff, GuestAgentSilent, MachineError, ProxmoxUnreachable
 from nanny_ops.machine.procedure import next_boot
 from nanny_ops.machine.targets.vm_exec import VmExec
+from nanny_ops.patch_scripts.assembled import NEXT_BOOT_NODE
 from nanny_ops.protocol.logic.step_end import StepEnd
 
 LINUX = {"ostype": "l26"}
@@ -16,17 +17,19 @@ PROBLEM = "r8125\tIt lacks r8125.\nchecked\n"
 
 @dataclass
 class VmApi:
-    """The API for one VM, whose guest agent prints ``answer`` or fails with it."""
+    """The API for one VM, whose guest agent prints ``answer`` or fails with it; then it prints the ``later`` answers."""
 
     config: dict[str, str]
     answer: str | MachineError
+    later: list[str] = field(default_factory=list)
 
     def get(self, path: str, /, **_parameters: Any) -> Any:
         if path == "cluster/resources":
             return [{"type": "qemu", "vmid": 201, "node": "pve1"}]
         if path.endswith("/config"):
             return self.config
-        return {"exited": 1, "exitcode": 0, "out-data": self.answer}
+        printed, self.answer = self.answer, self.later.pop(0) if self.later else self.answer
+        return {"exited": 1, "exitcode": 0, "out-data": printed}
 
     def post(self, _path: str, /, **_parameters: Any) -> Any:
         if isinstance(self.answer, MachineError):
@@ -50,6 +53,20 @@ class VmApi:
 )
 def test_the_end_for_a_vm(config: dict[str, str], answer: str | MachineError, end: StepEnd | None) -> None:
     assert next_boot.of_vm(VmExec(VmApi(config, answer), 201)).end is end
+
+
+@pytest.mark.parametrize(
+    ("boot", "network", "end"),
+    [
+        ("", "checked\n", None),
+        ("", PROBLEM, StepEnd.NEXT_BOOT_UNSAFE),
+        ("loader\tIt is empty.\n", "checked\n", StepEnd.NEXT_BOOT_UNSAFE),
+        ("", "", StepEnd.NEXT_BOOT_UNREAD),
+    ],
+)
+def test_a_node_must_pass_the_check_of_its_network_too(boot: str, network: str, end: StepEnd | None) -> None:
+    api = VmApi(LINUX, f"{boot}{NEXT_BOOT_NODE}\nchecked\n", [network])
+    assert next_boot.of_vm(VmExec(api, 201)).end is end
 
 
 @pytest.mark.parametrize(
