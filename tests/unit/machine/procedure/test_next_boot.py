@@ -17,7 +17,7 @@ PROBLEM = "r8125\tIt lacks r8125.\nchecked\n"
 
 @dataclass
 class VmApi:
-    """The API for one VM, whose guest agent prints ``answer`` or fails with it; then it prints the ``later`` answers."""
+    """The API for one VM, whose guest agent prints ``answer`` or fails with it, and then prints those in ``later``."""
 
     config: dict[str, str]
     answer: str | MachineError
