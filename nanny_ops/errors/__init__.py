@@ -27,7 +27,7 @@
     │   └── Unreachable · Rejected · ForeignHost
     └── MachineError (agent side, never an HTTP answer)
         ├── ProgramMissing · ProgramTimeout
-        ├── HelperAway · VerbRefused
+        ├── HelperAway · VerbRefused · KernelNotPinned
         ├── TraceRefused · TraceFailed
         ├── ProxmoxError: ProxmoxUnauthorized · ProxmoxForbidden · ProxmoxGone · ProxmoxUnreachable
         │   ├── NoQuorum · GuestLocked · GuestStopped · GuestRunning · SnapshotImpossible · BackupFreezes
@@ -97,6 +97,7 @@ from nanny_ops.errors.machine import (
     CommandRefused,
     DiskFull,
     HelperAway,
+    KernelNotPinned,
     MachineError,
     ProgramMissing,
     ProgramTimeout,
@@ -206,6 +207,7 @@ __all__ = [
     "IdentityRefused",
     "Internal",
     "InvalidGrant",
+    "KernelNotPinned",
     "Later",
     "LeaseHeld",
     "LoginFailed",

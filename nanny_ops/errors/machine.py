@@ -21,6 +21,12 @@ class ProgramTimeout(MachineError):
     code = "program_timeout"
 
 
+class KernelNotPinned(MachineError):
+    """The old kernel could not be pinned after a failed trial boot."""
+
+    code = "kernel_not_pinned"
+
+
 class HelperAway(MachineError):
     """The privileged helper cannot be reached."""
 

@@ -41,6 +41,7 @@ from nanny_ops.machine.jobs.restart_job import restart
 from nanny_ops.machine.jobs.rollback_job import RollbackRun, await_starter
 from nanny_ops.machine.jobs.trial_boot import with_outlook
 from nanny_ops.machine.jobs.unpin_job import unpin
+from nanny_ops.machine.kernel_trial import pin
 from nanny_ops.machine.kernel_trial.node import Node
 from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
@@ -231,6 +232,11 @@ class Supervisor:
         if journal.unreadable:
             names = ", ".join(sorted(journal.unreadable))
             context.notes.append(f"The report lacks what could not be read in the job's journal: {names}.")
+        if job.vmid is None and not job.dry_run and not started:
+            try:
+                pin.protect(Node())
+            except (MachineError, OSError) as error:
+                context.notes.append(f"The kernel pin could not be secured against boot loader updates: {error}")
         workflow = _workflow_class(context.plan)(
             context, lambda started: self._run(context, call, started), lambda: self._resume(context, call)
         )

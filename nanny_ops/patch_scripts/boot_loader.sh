@@ -43,8 +43,18 @@ bls_entries() { # folder, pattern of the default
             $1 == "options" { read_root() } END { print_entry() }' "$entry.conf"
     done
 }
-systemd_boot_entries() { # folder
-    bls_entries "$1" "$(awk '$1 == "default" { print $2 }' "$1/loader/loader.conf" 2>/dev/null)"
+efi_variable() { # name; the first four bytes are attributes
+    tail -c +5 "$root/sys/firmware/efi/efivars/Loader$1-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f" 2>/dev/null | tr -d '\000'
+}
+# Set "chosen" to the default of systemd-boot, and "efi_name" to the EFI variable that has set it, if any. A variable
+# overrides loader.conf if it names an entry. Those of a trial boot do not count, as in kernel_trial/systemd_boot.py.
+read_default() { # folder
+    for efi_name in OneShot Default; do
+        chosen=$(efi_variable "Entry$efi_name")
+        case $chosen in nanny-ops-*) continue ;; @saved) chosen=$(efi_variable EntryLastBooted) ;; esac
+        if [ -n "$chosen" ] && bls_entries "$1" "$chosen" | grep ^1 >/dev/null; then return; fi
+    done
+    efi_name='' chosen=$(awk '$1 == "default" { print $2 }' "$1/loader/loader.conf" 2>/dev/null)
 }
 extlinux_entries() { # file
     awk "$awk_root"'function flush() { print_entry(); is_default = 0 }
@@ -95,6 +105,7 @@ check_entries() { # folder of the loader's files, name of the loader, command th
     case $1 in *@/*) [ -d "$root/lib/modules/$starts" ] || { starts='' && return; } ;; esac
     check_root_option "$option" "$loader" "$command"
     if [ -n "$(pinned_kernels)" ] && [ "$starts" != "$next" ]; then
+        [ -z "$efi_name" ] || remedy="Run \"bootctl set-$(echo "$efi_name" | tr DOS dos) ''\" to clear the EFI variable LoaderEntry$efi_name."
         boot_problem loader "$loader would start the kernel $starts, not the pinned $next. $remedy"
     fi
     if [ $# -eq 1 ] && echo "$entries" | awk -v running="$running" '$1 == running && NF > 4 { found = 1 } END { exit !found }'; then
@@ -116,7 +127,7 @@ check_entries() { # folder of the loader's files, name of the loader, command th
 
 # Set "entries", "folder", "loader" and "command" from a file or folder of a boot loader.
 read_loader() { # path
-    folder=$root/boot
+    folder=$root/boot efi_name=''
     case $1 in
         */grub.cfg)
             loader=GRUB
@@ -133,7 +144,8 @@ read_loader() { # path
             entries=$(extlinux_entries "$1") ;;
         *)
             folder=${1%/loader/entries} loader='The boot loader' command="kernel-install add $next /boot/vmlinuz-$next"
-            entries=$(systemd_boot_entries "$folder") ;;
+            read_default "$folder"
+            entries=$(bls_entries "$folder" "$chosen") ;;
     esac
     entries=$(echo "$entries" | grep . | with_versions "$folder")
 }
@@ -162,7 +174,7 @@ is_started_by_grub() {
     grep -q -s 'BOOT_IMAGE=' "$root/proc/cmdline"
 }
 is_started_by_systemd_boot() {
-    tr -d '\000' 2>/dev/null <"$root/sys/firmware/efi/efivars/LoaderInfo-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f" | grep -q -a systemd-boot
+    efi_variable Info | grep -q -a systemd-boot
 }
 # A kernel that is installed while /boot is not mounted lands on the root file system, where no loader looks.
 check_mounts() {
@@ -221,25 +233,37 @@ in_unmounted_esp() { # command, UUID
         cd / && cat >/dev/null
     )
 }
-check_esp() { # UUID; the last line names the kernel that it starts
+# Set "entries", "command", and "by_pin" if the default is one that the tool writes for a pin.
+read_esp() {
+    command='proxmox-boot-tool refresh' by_pin='' efi_name=''
     # After a change of the loader, the files of the earlier one stay.
     if [ -d loader/entries ] && { [ ! -d grub ] || { [ -d "$root/sys/firmware/efi" ] && [ ! -e EFI/proxmox/grubx64.efi ]; }; }; then
-        entries=$(systemd_boot_entries . | with_versions .)
+        read_default .
+        entries=$(bls_entries . "$chosen" | with_versions .)
+        case $efi_name$chosen in proxmox-*.conf) by_pin=1 ;; esac
     else
         entries=$(grub_entries grub/grub.cfg 2>/dev/null | with_versions .)
+        if grep -q -s -F "\"$(grub_default grub/grub.cfg 2>/dev/null)\"" "$root/etc/default/grub.d/proxmox-kernel-pin.cfg"; then
+            # The tool takes the ID of a pinned entry from /boot/grub/grub.cfg, which only update-grub writes.
+            by_pin=1 command="update-grub && $command"
+        fi
     fi
-    check_entries . "The ESP $1" 'proxmox-boot-tool refresh'
+}
+check_esp() { # UUID; the last line names the kernel that it starts
+    read_esp
+    check_entries . "The ESP $1" "$command"
+    if [ -n "$by_pin" ] && [ -z "$(pinned_kernels)" ] && [ "${starts:-$next}" != "$next" ]; then
+        boot_problem loader "The ESP $1 would start the kernel $starts, whose pin was removed. $remedy"
+    fi
     check_efi_loaders "$1"
     echo "starts $starts"
 }
 # The firmware may start from any ESP that has a loader for its mode, UEFI or BIOS. The tool updates no others.
+is_bootable_esp() {
+    if [ -d "$root/sys/firmware/efi" ]; then [ -e loader/loader.conf ] || [ -e EFI/proxmox/grubx64.efi ]; else [ -d grub ]; fi
+}
 check_bootable_esp() { # UUID
-    if [ -d "$root/sys/firmware/efi" ]; then
-        [ -e loader/loader.conf ] || [ -e EFI/proxmox/grubx64.efi ] || return 0
-    else
-        [ -d grub ] || return 0
-    fi
-    check_esp "$1"
+    ! is_bootable_esp || check_esp "$1"
 }
 check_esps() {
     found=$(in_each_esp check_bootable_esp)

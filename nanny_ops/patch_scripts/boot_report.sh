@@ -122,7 +122,7 @@ report_outdated_loaders() {
 report_pin() {
     pin=$(pinned_kernels | head -n 1) latest=$(latest_kernel)
     [ -n "$pin" ] && [ -n "$latest" ] && [ "$pin" != "$latest" ] || return 0
-    pinned="$pin is pinned" ending="'proxmox-boot-tool kernel unpin' ends that"
+    pinned="$pin is pinned" ending="'$unpin_command' ends that"
     if is_own_pin; then
         pinned="nanny-ops has pinned $pin after a downgrade from $(pin_field instead_of)"
         [ "$(pin_field cause)" != trial ] || pinned="nanny-ops has pinned $pin after the trial boot of $(pin_field instead_of)"

@@ -38,6 +38,8 @@ installed_kernels() (
         [ ! -e "$image" ] || echo "${image##*/vmlinuz-} ${image##*/vmlinuz-}"
     done | sort_kernels
 )
+# A copy of UNPIN in protocol/agents/kernels.py.
+unpin_command='proxmox-boot-tool kernel unpin && proxmox-boot-tool refresh'
 # Print the kernels that proxmox-boot-tool has pinned; the first one starts next.
 pinned_kernels() {
     for pin in "$root/etc/kernel/next-boot-pin" "$root/etc/kernel/proxmox-boot-pin"; do
@@ -352,7 +354,7 @@ check_settings() {
 }
 boot_problems() { # after read_kernels
     if [ -n "$(pinned_kernels)" ] && [ ! -e "$root/boot/vmlinuz-$next" ]; then
-        boot_problem loader "The pinned kernel $next is not installed. Run 'proxmox-boot-tool kernel unpin'."
+        boot_problem loader "The pinned kernel $next is not installed. Run '$unpin_command'."
     elif uses_boot_tool; then
         check_esps
     else

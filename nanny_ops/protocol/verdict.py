@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple, cast, get_args
 
 from nanny_ops.protocol import data_loss, held_text, record_text, result_record, search_result
+from nanny_ops.protocol.agents.kernels import UNPIN, pin_command
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.result_record import Facts, FieldName, ResultRecord
@@ -213,7 +214,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "back on the old kernel without a pin",
         "status",
         "needs repair: the new kernel failed its trial boot, and the old kernel could not be pinned",
-        "before the next reboot, pin the running kernel with `proxmox-boot-tool kernel pin` on the node",
+        f"before the next reboot, pin the running kernel with `{pin_command()}` on the node",
     ),
     "missing_after_reboot": _code(
         "degraded",
@@ -275,8 +276,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "status",
         "the new kernel failed its trial boot",
         "keep the pin until a newer kernel is available",
-        "to try a kernel again, run `proxmox-boot-tool kernel unpin` on the node, and start a maintenance with "
-        "`--kernel-trial`",
+        f"to try a kernel again, run `{UNPIN}` on the node, and start a maintenance with `--kernel-trial`",
     ),
     "kernel_not_tried": _code(
         "failed",

@@ -25,6 +25,9 @@ LAYOUTS = [
     ("tool-systemd-boot", 1), ("tool-systemd-boot", 2),
 ]  # fmt: skip
 _ROOT_ID = "5c1f0a52-77aa"
+_GRUB_PIN = "etc/default/grub.d/proxmox-kernel-pin.cfg"
+#: The kernels that 'apt autoremove' keeps.
+PROTECTED = "etc/apt/apt.conf.d/76pveconf"
 
 
 def _entry(kernel: str, folder: str, identifier: str, options: str = "quiet") -> str:
@@ -37,25 +40,29 @@ def _entry(kernel: str, folder: str, identifier: str, options: str = "quiet") ->
     )
 
 
-def selector(kernel: str) -> str:
+def selector(kernel: str, root_id: str = _ROOT_ID) -> str:
     """Return GRUB's default for a kernel, as proxmox-boot-tool sets it."""
-    return f"gnulinux-advanced-{_ROOT_ID}>gnulinux-{kernel}-advanced-{_ROOT_ID}"
+    return f"gnulinux-advanced-{root_id}>gnulinux-{kernel}-advanced-{root_id}"
 
 
-def _grub_cfg(kernels: Sequence[str], folder: str, pinned: str) -> str:
+def _grub_cfg(kernels: Sequence[str], folder: str, default: str, root_id: str) -> str:
     advanced = "".join(
         _entry(kernel, folder, f"gnulinux-{kernel}-recovery", "single")
         + _entry(kernel, folder, f"gnulinux-{kernel}-advanced")
         for kernel in reversed(kernels)
     )
     return (
-        'if [ "${next_entry}" ] ; then\n   set default="${next_entry}"\nelse\n'
-        f'   set default="{selector(pinned) if pinned else 0}"\nfi\nmenuentry_id_option="--id"\n'
-        "export menuentry_id_option\n"
-        "function savedefault {\n  save_env saved_entry\n}\nset timeout=0\n"
-        + _entry(kernels[-1], folder, "gnulinux-simple")
-        + f"submenu 'Advanced options' $menuentry_id_option 'gnulinux-advanced-{_ROOT_ID}' {{\n{advanced}}}\n"
-        "if [ -f  ${config_directory}/custom.cfg ]; then\n  source ${config_directory}/custom.cfg\nfi\n"
+        (
+            'if [ "${next_entry}" ] ; then\n   set default="${next_entry}"\nelse\n'
+            '   set default="DEFAULT"\nfi\nmenuentry_id_option="--id"\n'
+            "export menuentry_id_option\n"
+            "function savedefault {\n  save_env saved_entry\n}\nset timeout=0\n"
+            + _entry(kernels[-1], folder, "gnulinux-simple")
+            + f"submenu 'Advanced options' $menuentry_id_option 'gnulinux-advanced-{_ROOT_ID}' {{\n{advanced}}}\n"
+            "if [ -f  ${config_directory}/custom.cfg ]; then\n  source ${config_directory}/custom.cfg\nfi\n"
+        )
+        .replace(_ROOT_ID, root_id)
+        .replace("DEFAULT", default)
     )
 
 
@@ -73,10 +80,14 @@ class BootNode:
         self.failing: set[str] = set()
         self.kernel_problems: dict[str, str] = {}
         self.encryption = "off"
+        #: The end of the IDs in a new grub.cfg. It has the names of the disks if GRUB cannot read the root file system.
+        self.root_id = _ROOT_ID
         self.after_write: Callable[[], None] = lambda: None
         for uuid in (*self.uuids, GUEST_ESP):
             self.esp(uuid).mkdir(parents=True)
             self.write(f"dev/disk/by-uuid/{uuid}", "")
+        for folder in ("etc/default/grub.d", "etc/dpkg/dpkg.cfg.d"):
+            (root / folder).mkdir(parents=True)
         self.write("usr/share/initramfs-tools/init", "")
         self.write("etc/kernel/cmdline", "root=/dev/mapper/pve-root quiet\n")
         self.write("proc/mounts", "/dev/mapper/pve-root / ext4 rw 0 0\n")
@@ -122,11 +133,28 @@ class BootNode:
         for name in ("vmlinuz", "initrd.img"):
             self.write(f"boot/{name}-{kernel}", f"{name} of {kernel}")
         self.refresh()
+        self.update_grub()
+
+    def update_grub(self, esp: Path | None = None) -> None:
+        """Write the menu in /boot, or on an ESP."""
+        default = "".join(re.findall('"(.*)"', self.node.read(_GRUB_PIN))) or "0"
+        menu = _grub_cfg(self.kernels, "" if esp else "/boot", default, self.root_id)
+        self.write((esp or self.root / "boot") / "grub/grub.cfg", menu)
+
+    def _pinned(self) -> str:
+        return (self.node.read("etc/kernel/next-boot-pin") or self.node.read("etc/kernel/proxmox-boot-pin")).strip()
+
+    def _set_grub_default(self) -> None:
+        """Name the entry of the pinned kernel by the IDs in /boot/grub/grub.cfg, however old that file is."""
+        (self.root / _GRUB_PIN).unlink(missing_ok=True)
+        if self._pinned():
+            root_id = re.findall("'gnulinux-advanced-(.*)'", self.node.read("boot/grub/grub.cfg"))[0]
+            self.write(_GRUB_PIN, f'GRUB_DEFAULT="{selector(self._pinned(), root_id)}"\n')
 
     def refresh(self) -> None:
-        """Do what update-grub and 'proxmox-boot-tool refresh' do. The tool skips an ESP that it cannot mount."""
-        pinned = self.node.read("etc/kernel/proxmox-boot-pin").strip()
-        self.write("boot/grub/grub.cfg", _grub_cfg(self.kernels, "/boot", pinned))
+        """Do what 'proxmox-boot-tool refresh' does. It leaves /boot alone, and skips an ESP that it cannot mount."""
+        pinned = self._pinned()
+        self.write(PROTECTED, " ".join(sorted({*self.kernels[-2:], pinned} - {""})))
         for uuid in self.uuids if self.layout.startswith("tool") else ():
             if f"refresh {uuid}" in self.failing:
                 continue
@@ -144,7 +172,8 @@ class BootNode:
             if has_entries:
                 self.write(esp / "loader/loader.conf", f"default proxmox-{f'{pinned}.conf' if pinned else '*'}\n")
             else:
-                self.write(esp / "grub/grub.cfg", _grub_cfg(self.kernels, "", pinned))
+                self._set_grub_default()
+                self.update_grub(esp)
 
     def _variable(self, name: str) -> Path:
         return self.root / f"sys/firmware/efi/efivars/{name}-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
@@ -184,7 +213,9 @@ class BootNode:
                 initrd, timer = re.findall(r'if initrd\s\S*/(\S+) "\(\$nanny_esp\)/(\S+)"', custom)[0]
                 return kernel, options, [folder / f"vmlinuz-{kernel}", folder / initrd, self.esp(search[1]) / timer]
         default = re.findall(r'set default="(.*)"', config + custom)[-1]
-        kernel = self.kernels[-1] if default == "0" else next(one for one in self.kernels if selector(one) == default)
+        root_id = re.findall("'gnulinux-advanced-(.*)'", config)[0]
+        # GRUB starts the first entry if the default names none.
+        kernel = next((one for one in self.kernels if selector(one, root_id) == default), self.kernels[-1])
         return kernel, "root=/dev/mapper/pve-root", [folder / f"vmlinuz-{kernel}", folder / f"initrd.img-{kernel}"]
 
     def _systemd_boot(self, uuid: str, consume: bool) -> tuple[str, str, list[Path]]:
@@ -225,6 +256,9 @@ class BootNode:
             case ["proxmox-boot-tool", "refresh"]:
                 self.refresh()
                 self.after_write()
+            case ["update-grub"]:
+                self.update_grub()
+                self.after_write()
             case ["zfs", "get", *_]:
                 return f"{self.encryption}\n"
             case ["sh", "-c", _, "sh", kernel]:
@@ -240,8 +274,9 @@ class BootNode:
             for name in ("proxmox-boot-pin", "next-boot-pin"):
                 (self.root / "etc/kernel" / name).unlink(missing_ok=True)
         self.after_write()
-        if not self.layout.startswith("tool"):
-            self.refresh()
+        if not self.layout.startswith("tool"):  # ESPs get the change only with a refresh
+            self._set_grub_default()
+            self.update_grub()
             self.after_write()
 
     def _disk(self, uuid: str) -> dict[str, object]:

@@ -42,6 +42,7 @@ class TrialNode:
         self.pace = Pace(sleep=self._sleep, tick=lambda: self.seconds)
         monkeypatch.setattr(loader, "arm", self._arm)
         monkeypatch.setattr(loader, "disarm", self._disarm)
+        monkeypatch.setattr(loader, "keep_old_kernel", lambda *_: setattr(self, "once", ""))
         monkeypatch.setattr(loader, "was_started", lambda _node: self.used)
         monkeypatch.setattr(conditions, "obstacle", pin.obstacle)
         monkeypatch.setattr(esp, "open_all", lambda _node: nullcontext([]))
@@ -152,7 +153,7 @@ class TrialNode:
             case ["proxmox-boot-tool", "kernel", "unpin"]:
                 (self.root / pin.PIN).unlink(missing_ok=True)
             case _:
-                assert argv[0] == "sync", argv
+                assert argv[0] == "sync" or argv == ["proxmox-boot-tool", "refresh"], argv
         return ""
 
     def _get(self, path: list[str]) -> Any:

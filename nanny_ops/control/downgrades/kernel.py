@@ -19,7 +19,7 @@ from nanny_ops.control.patching.failure import downgrade_offer
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.agents.feature import KERNEL_PIN
-from nanny_ops.protocol.agents.kernels import KERNEL
+from nanny_ops.protocol.agents.kernels import KERNEL, pin_command
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
 from nanny_ops.protocol.drain import DrainSpec
@@ -116,7 +116,7 @@ def advance(run: ParentOrder) -> None:
 
 
 def _require_allowed(tx: Tx, machine: Machine, now: datetime) -> None:
-    instead = "run 'proxmox-boot-tool kernel pin VERSION' on the node"
+    instead = f"run '{pin_command()}' on the node"
     if KERNEL_PIN not in machine.agent.features:
         raise _refused(
             f"The agent on {machine.name} is too old to downgrade a kernel. Update it to version 0.9.0 or later, or "

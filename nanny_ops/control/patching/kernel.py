@@ -14,14 +14,14 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import RebootProof, RebootSpec
-from nanny_ops.protocol.agents.kernels import UNPIN
+from nanny_ops.protocol.agents.kernels import UNPIN, pin_command
 from nanny_ops.protocol.kernel_trial import KernelPin, KernelTrial
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
 
 #: An agent reports its kernel at its start, but that reading may arrive after the result of the reboot.
 REPORTED_WITHIN = timedelta(minutes=1)
-REMEDY = "Correct its boot loader and reboot it, or pin the kernel that runs ('proxmox-boot-tool kernel pin')."
+REMEDY = f"Correct its boot loader and reboot it, or pin the kernel that runs ('{pin_command()}')."
 PIN_REMEDY = (
     "nanny-ops has pinned that kernel, but the boot loader does not follow the pin. Check 'proxmox-boot-tool status' "
     f"and the default entry of the boot loader, or remove the pin with '{UNPIN}'."

@@ -58,7 +58,7 @@ class KernelPinRun:
         try:
             pin.remove(self.node)
         except (MachineError, OSError) as error:
-            advice = f"Run '{UNPIN}' and 'proxmox-boot-tool refresh' before the next reboot."
+            advice = f"Run '{UNPIN}' before the next reboot."
             return _result(Outcome.SCRIPT_FAILED, f"{problem} The pin could not be removed again: {error} {advice}")
         return _result(Outcome.REFUSED, f"{problem} The pin of {new.kernel} was removed again.")
 

@@ -7,6 +7,7 @@ from nanny_ops.machine.kernel_trial import esp, menus, pin, systemd_boot
 from nanny_ops.machine.kernel_trial.menus import Menu
 from nanny_ops.machine.kernel_trial.node import Node
 from nanny_ops.machine.procedure import next_boot
+from nanny_ops.protocol.agents.kernels import REFRESH
 
 #: The length of ``KernelTrialOutlook.obstacle``.
 MAX_TEXT = 500
@@ -61,6 +62,8 @@ def _loader(node: Node, kernels: Sequence[str]) -> str:
 
 def _default(node: Node, menu: Menu) -> str:
     default, own = menu.default(), pin.own(node)
+    if default and pin.is_left_over(node, default):
+        return f"The default boot entry in {menu.name} is left over from a removed kernel pin. Run '{REFRESH}'."
     if default and not (own and default == menu.selector(own.kernel)):
         return f"The admin has set the default boot entry in {menu.name}: {default}."
     return ""

@@ -168,6 +168,12 @@ def cancel(partition: Esp) -> None:
     boot_files.remove(partition.path / FLAG)
 
 
+def keep_default(menu: Menu, old: str) -> None:
+    """Reduce our lines to the default ``old``, under the ID that the menu has now. Raises MachineError and OSError."""
+    rest = _OWN_LINES.sub("", read_text(menu.folder / CUSTOM))
+    boot_files.write(menu.folder / CUSTOM, f'{_BEGIN}set default="{menu.selector(old)}"\n{_END}{rest}')
+
+
 def clean(folder: Path) -> None:
     """Remove our lines from the ``custom.cfg`` in /boot or on an ESP, and keep any that the admin has added."""
     boot_files.remove_temporary(folder / CUSTOM)

@@ -75,6 +75,18 @@ def disarm(node: Node) -> None:
         raise failure
 
 
+def keep_old_kernel(node: Node, old: str) -> None:
+    """Cancel the trial, and leave the kernel ``old`` the default until :func:`disarm`. Raises as that does."""
+    with ExitStack() as stack:
+        partitions, failure = _open_available(stack, node, writable=True)
+        _cancel(node, partitions)
+        for menu in menus.find(node, partitions):
+            if isinstance(menu, grub.Menu):  # a refresh may have changed the IDs of the entries since arming
+                grub.keep_default(menu, old)
+    if failure:
+        raise failure
+
+
 def _cancel(node: Node, partitions: Sequence[Esp]) -> None:
     for partition in partitions:
         grub.cancel(partition)

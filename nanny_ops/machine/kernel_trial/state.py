@@ -43,6 +43,11 @@ class TrialRecord:
     missing: Missing = field(default_factory=dict)
     result: KernelTrial | None = None
 
+    @property
+    def lacks_pin(self) -> bool:
+        """Return whether the new kernel has failed, and no pin is known to keep it from becoming the default."""
+        return self.result is not None and self.result.state == "failed" and not self.result.pinned
+
     def ended(self, state: TrialState, note: str = "", missing: Missing | None = None) -> KernelTrial:
         """Return a result of this trial, within the limits of its fields."""
         items = [words[:MAX_TEXT] for words in (missing or {}).values()]

@@ -2,22 +2,26 @@
 
 import logging
 from dataclasses import replace
+from datetime import datetime
 
-from nanny_ops.errors import MachineError
-from nanny_ops.machine.kernel_trial import conditions, kernels, loader, pin, record, state, timer, units
+from nanny_ops.errors import KernelNotPinned, MachineError
+from nanny_ops.machine.kernel_trial import conditions, grub, kernels, loader, menus, pin, record, state, timer, units
 from nanny_ops.machine.kernel_trial.node import Node
 from nanny_ops.machine.kernel_trial.state import TrialRecord
+from nanny_ops.protocol.agents.kernels import UNPIN, pin_command
 from nanny_ops.protocol.kernel_trial import (
     CONFIRM_SECONDS,
     RESET_SECONDS,
     START_DELAY_SECONDS,
+    KernelPin,
     KernelTrialOutlook,
 )
+from nanny_ops.protocol.text import clock
 
 log = logging.getLogger(__name__)
 #: Seconds that a unit may take after its deadline, for a last comparison, the pin and the boot loader.
-#: A pin is three calls, which must not be killed: a refresh overwrites the kernels on the ESPs in place.
-FINISH_SECONDS = 3 * pin.TOOL_SECONDS + 10 * 60
+#: A pin is four calls, which must not be killed: a refresh overwrites the kernels on the ESPs in place.
+FINISH_SECONDS = 4 * pin.TOOL_SECONDS + 10 * 60
 PANIC = "proc/sys/kernel/panic"
 
 
@@ -46,9 +50,11 @@ def begin(
     try:
         trial = replace(trial, old_kernel=running_kernel(node))
         trial = replace(trial, new_kernel=_next_kernel(node))
+        if trial.new_kernel != trial.old_kernel:
+            abandon(node)  # this may pin the running kernel
+            trial = replace(trial, new_kernel=_next_kernel(node))
         if trial.new_kernel == trial.old_kernel:
             return None
-        abandon(node)
         if obstacle := outlook(node, refusal).obstacle:
             return _not_possible(trial, obstacle)
         own = pin.own(node)
@@ -59,6 +65,8 @@ def begin(
             panic=(node.root / PANIC).read_text().strip(),
             failed_trials=own.failed_trials if own else 0,
         )
+    except KernelNotPinned as error:
+        return _not_possible(trial, error.message)
     except record.UNREADABLE as error:
         return _not_possible(trial, f"The state of the node could not be read: {error}")
     if trial.record.start_delay > START_DELAY_SECONDS:
@@ -69,7 +77,7 @@ def begin(
 def abandon(node: Node) -> bool:
     """End an unfinished trial without a result, and forget any trial; return whether one was unfinished.
 
-    Raises MachineError, OSError; the call can then be repeated.
+    A failed trial ends only with its pin. Raises MachineError, OSError; the call can then be repeated.
     """
     is_unfinished = units.exist(node)  # they are written before the boot loader is changed, and removed last
     if is_unfinished:
@@ -79,10 +87,37 @@ def abandon(node: Node) -> bool:
             trial = state.read(node)
         except MachineError:
             trial = None
+        if trial is not None and trial.lacks_pin:
+            reject(node, trial, clock.now())
+            is_unfinished = False
         disarm(node, trial)
         units.remove(node)
     state.remove(node)
     return is_unfinished
+
+
+def reject(node: Node, trial: TrialRecord, now: datetime) -> None:
+    """Pin the old kernel after a failed trial, unless a pin of the admin is in effect; the trial may then be disarmed.
+
+    Otherwise this raises KernelNotPinned. The trial's files must then stay, since they keep the old kernel the default.
+    """
+    try:
+        if chosen := pin.of_admin(node):
+            pin.verify(node, chosen)
+        else:
+            pin.set(node, _pin_after(node, trial, now))
+    except (MachineError, OSError) as error:
+        default = "It stays the default for now"
+        try:
+            loader.keep_old_kernel(node, trial.old_kernel)
+        except (MachineError, OSError) as loader_error:
+            log.error("event=kernel_trial problem=%r", str(loader_error))
+            default = f"The next boot may start {trial.new_kernel}"
+        first = "update-grub && " if menus.running_loader(node) is grub.Menu else ""
+        raise KernelNotPinned(
+            f"The old kernel could not be pinned. {default}; run '{first}{pin_command(trial.old_kernel)}'. "
+            f"{str(error)[:200]}"
+        ) from error
 
 
 def disarm(node: Node, trial: TrialRecord | None) -> None:
@@ -121,6 +156,17 @@ def _next_kernel(node: Node) -> str:
     return pin.pinned_kernel(node) or newest
 
 
+def _pin_after(node: Node, trial: TrialRecord, now: datetime) -> KernelPin:
+    return KernelPin(
+        kernel=trial.old_kernel,
+        instead_of=newest_kernel(node),
+        cause="trial",
+        since=clock.stamp(now),
+        failed_trials=trial.failed_trials + 1,
+        no_verdict=not trial.missing,
+    )
+
+
 def _pin_obstacle(node: Node) -> str:
     own = pin.own(node)
     if own is not None and own.kernel != running_kernel(node):
@@ -129,7 +175,7 @@ def _pin_obstacle(node: Node) -> str:
         cause = "a trial boot that reached no result" if own.no_verdict else f"{own.failed_trials} failed trial boots"
         return (
             f"nanny-ops has pinned the kernel {own.kernel} after {cause}. "
-            "To try a newer kernel, run 'proxmox-boot-tool kernel unpin' on the node."
+            f"To try a newer kernel, run '{UNPIN}' on the node."
         )
     return ""
 

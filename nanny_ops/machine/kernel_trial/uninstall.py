@@ -7,7 +7,7 @@ booting; the output names the command that removes it.
 import sys
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.kernel_trial import esp, pin, state, trial, units
+from nanny_ops.machine.kernel_trial import pin, state, trial, units
 from nanny_ops.machine.kernel_trial.node import Node
 from nanny_ops.machine.proxmox.task import PACE, Pace
 from nanny_ops.protocol.agents.kernels import UNPIN
@@ -58,7 +58,6 @@ def describe_pin(node: Node) -> str:
     return (
         f"The kernel {own.kernel} stays pinned, so the node boots no newer kernel. "
         f"nanny-ops pinned it {cause} {own.instead_of}. To remove the pin, run:\n  {UNPIN}"
-        + (f" && {pin.TOOL} refresh" if (node.root / esp.TOOL_LIST).exists() else "")
     )
 
 

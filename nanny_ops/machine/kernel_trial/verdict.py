@@ -10,14 +10,15 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from nanny_ops.errors import MachineError
+from nanny_ops.errors import KernelNotPinned, MachineError
 from nanny_ops.machine.kernel_trial import loader, pin, record, state, timer, units
 from nanny_ops.machine.kernel_trial.node import Node
 from nanny_ops.machine.kernel_trial.record import Missing
 from nanny_ops.machine.kernel_trial.state import TrialRecord
-from nanny_ops.machine.kernel_trial.trial import boot_id, disarm, newest_kernel, running_kernel
+from nanny_ops.machine.kernel_trial.trial import boot_id, disarm, reject, running_kernel
 from nanny_ops.machine.proxmox.task import PACE, Pace
-from nanny_ops.protocol.kernel_trial import KernelPin, KernelTrial
+from nanny_ops.protocol.agents.kernels import UNPIN
+from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.text import clock
 
 log = logging.getLogger(__name__)
@@ -45,8 +46,7 @@ class Verdict:
             log.error("event=kernel_trial problem=%r", error.message)
             trial = None
         if trial is None or trial.phase == "done":
-            disarm(self.node, trial)
-            units.remove(self.node)
+            self._clean_up(trial)
             return
         if trial.armed_in == boot_id(self.node):
             return
@@ -129,13 +129,16 @@ class Verdict:
 
     def _finish(self, trial: TrialRecord, result: KernelTrial) -> None:
         """Change the pin while the old kernel is still the default, and then disarm."""
-        notes, is_disarmed = [self._change_pin(trial, result)], True
-        is_pinned = not notes[0] and pin.own(self.node) is not None
-        try:
-            disarm(self.node, trial)
-        except (MachineError, OSError) as error:
-            notes.append(f"The trial's boot entry could not be removed; the next boot tries again: {_short(error)}")
-            is_disarmed = False
+        notes, is_disarmed = [self._change_pin(trial, result)], False
+        is_pinned = not notes[0] and pin.pinned_kernel(self.node) == trial.old_kernel
+        if result.state != "failed" or not notes[0]:
+            try:
+                disarm(self.node, trial)
+                is_disarmed = True
+            except (MachineError, OSError) as error:
+                notes.append(f"The trial's boot entry could not be removed; the next boot tries again: {_short(error)}")
+        if result.state == "failed" and not notes[0] and not is_pinned:
+            notes.append(pin.obstacle(self.node))
         running = running_kernel(self.node)
         if running != (trial.new_kernel if result.state == "confirmed" else trial.old_kernel):
             notes.append(f"The node now runs the kernel {running}.")
@@ -145,29 +148,29 @@ class Verdict:
         if is_disarmed:
             units.remove(self.node)
 
+    def _clean_up(self, trial: TrialRecord | None) -> None:
+        """Repeat what an earlier boot could not do after the result."""
+        if trial is not None and trial.lacks_pin:
+            try:
+                reject(self.node, trial, self.now())
+            except KernelNotPinned as error:
+                log.error("event=kernel_trial problem=%r", error.message)
+                return
+        disarm(self.node, trial)
+        units.remove(self.node)
+
     def _change_pin(self, trial: TrialRecord, result: KernelTrial) -> str:
         """Set or remove our pin as the result demands; return a note if that fails."""
         try:
             if result.state == "confirmed":
                 pin.remove(self.node)
             elif result.state == "failed":
-                pin.set(self.node, self._pin_after(trial))
+                reject(self.node, trial, self.now())
+        except KernelNotPinned as error:
+            return error.message
         except (MachineError, OSError) as error:
-            if result.state == "confirmed":
-                return f"The pin could not be removed; run 'proxmox-boot-tool kernel unpin'. {_short(error)}"
-            command = f"proxmox-boot-tool kernel pin {trial.old_kernel}"
-            return f"The old kernel could not be pinned; run '{command}' before the next reboot. {_short(error)}"
+            return f"The pin could not be removed; run '{UNPIN}'. {_short(error)}"
         return ""
-
-    def _pin_after(self, trial: TrialRecord) -> KernelPin:
-        return KernelPin(
-            kernel=trial.old_kernel,
-            instead_of=newest_kernel(self.node),
-            cause="trial",
-            since=clock.stamp(self.now()),
-            failed_trials=trial.failed_trials + 1,
-            no_verdict=not trial.missing,
-        )
 
 
 def _still_missing(missing: Missing) -> str:

@@ -9,8 +9,15 @@ from nanny_ops.protocol.kernel_trial import Kernel, KernelPin
 KERNEL = "kernel"
 #: The version of a kernel, as ``uname -r`` prints it.
 VERSION = re.compile(r"[0-9][A-Za-z0-9.+~_-]{0,127}")
-#: The command that removes a pin, whoever has set it.
-UNPIN = "proxmox-boot-tool kernel unpin"
+#: The command without which a change of the pin does not reach the ESPs. It does no harm on a node without ESPs.
+REFRESH = "proxmox-boot-tool refresh"
+#: The commands that remove a pin, whoever has set it. ``patch_scripts/next_boot.sh`` has a copy.
+UNPIN = f"proxmox-boot-tool kernel unpin && {REFRESH}"
+
+
+def pin_command(kernel: str = "VERSION") -> str:
+    """Return the commands with which the admin pins a kernel."""
+    return f"proxmox-boot-tool kernel pin {kernel} && {REFRESH}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,7 +41,7 @@ class NodeKernels:
         if self.admin_pin:
             return (
                 f"An administrator has pinned the kernel {self.admin_pin}, and nanny-ops does not replace that pin. "
-                f"Change it with 'proxmox-boot-tool kernel pin VERSION', or remove it with '{UNPIN}', on the node."
+                f"Change it with '{pin_command()}', or remove it with '{UNPIN}', on the node."
             )
         if not self.to_pin:
             return (

@@ -66,4 +66,6 @@ def _running(trial: KernelTrial) -> str:
     running = f"The node runs the kernel {trial.old_kernel}"
     if trial.pinned:
         return f"{running}, which is pinned"
+    if trial.state == "failed":  # the note says why, and which kernel is the default
+        return f"{running}, which is not pinned"
     return f"{running}, which is not pinned, so the next reboot starts {trial.new_kernel}"

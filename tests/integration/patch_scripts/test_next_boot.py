@@ -197,6 +197,52 @@ def test_each_esp_of_proxmox_boot_tool_must_be_in_step(disk: BootDisk, has_grub:
     assert "BBBB-0002" in disk.problems()["loader"]
 
 
+@pytest.mark.parametrize("has_grub", [False, True])
+def test_an_esp_whose_default_is_a_removed_pin_is_named(disk: BootDisk, has_grub: bool) -> None:
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
+    add_esp(disk, "AAAA-0001", NEW, OLD, has_grub=has_grub)
+    if has_grub:
+        default = f"gnulinux-advanced-1>gnulinux-{OLD}-advanced-1"
+        disk.write("AAAA-0001/grub/grub.cfg", grub_menu(NEW, OLD, default=default, folder=""))
+        assert disk.problems() == {}  # the admin's own GRUB_DEFAULT
+        disk.write("etc/default/grub.d/proxmox-kernel-pin.cfg", f'GRUB_DEFAULT="{default}"\n')
+    else:
+        disk.write("AAAA-0001/loader/loader.conf", f"default proxmox-{OLD}.conf\n")
+    assert f"{OLD}, whose pin was removed. Run '" in disk.problems()["loader"]
+    disk.write("etc/kernel/proxmox-boot-pin", OLD)
+    assert disk.problems() == {}
+
+
+def test_a_pin_that_names_no_entry_of_grub_needs_update_grub(disk: BootDisk) -> None:
+    default = f"gnulinux-advanced-/dev/sda3>gnulinux-{OLD}-advanced-/dev/sda3"
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
+    disk.write("etc/kernel/proxmox-boot-pin", OLD)
+    disk.write("etc/default/grub.d/proxmox-kernel-pin.cfg", f'GRUB_DEFAULT="{default}"\n')
+    add_esp(disk, "AAAA-0001", NEW, OLD, has_grub=True)
+    disk.write("AAAA-0001/grub/grub.cfg", grub_menu(NEW, OLD, default=default, folder=""))
+    assert "Run 'update-grub && proxmox-boot-tool refresh'" in disk.problems()["loader"]
+
+
+@each_shell
+@pytest.mark.parametrize(("name", "verb"), [("Default", "set-default"), ("OneShot", "set-oneshot")])
+def test_an_efi_variable_overrides_loader_conf(disk: BootDisk, its_shell: list[str], name: str, verb: str) -> None:
+    def problem_with(value: str) -> str:
+        variable = f"sys/firmware/efi/efivars/LoaderEntry{name}-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
+        disk.write(variable, b"\7\0\0\0" + f"{value}\0".encode("utf-16-le"))
+        return " ".join(disk.problems(its_shell).values())
+
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
+    add_esp(disk, "AAAA-0001", NEW, OLD, has_grub=False)
+    assert problem_with(f"proxmox-{OLD}.conf") == ""
+    disk.write(f"AAAA-0001/EFI/proxmox/{OLD}/initrd.img-{OLD}", "cut")
+    assert f"truncated copy of initrd.img-{OLD}" in problem_with(f"proxmox-{OLD}.conf")
+    add_esp(disk, "AAAA-0001", NEW, OLD, has_grub=False)
+    disk.write("etc/kernel/proxmox-boot-pin", OLD)
+    disk.write("AAAA-0001/loader/loader.conf", f"default proxmox-{OLD}.conf\n")
+    assert f"not the pinned {OLD}. Run \"bootctl {verb} ''\"" in problem_with(f"proxmox-{NEW}.conf")
+    assert problem_with("proxmox-5.15.1-1-pve.conf") == ""  # there is no such entry
+
+
 def test_an_esp_that_cannot_be_mounted_is_no_pass(disk: BootDisk) -> None:
     disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
     disk.write("dev/disk/by-uuid/AAAA-0001")

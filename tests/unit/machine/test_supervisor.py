@@ -157,6 +157,19 @@ def test_truncated_script_transfer_counts_as_not_started(tmp_path, pct, way):
         assert Journal(tmp_path / "jobs" / f"sup-{tmp_path.name}", datetime.now).facts.script_begun is False
 
 
+@pytest.mark.parametrize(("vmid", "dry_run", "calls"), [(None, False, 1), (None, True, 0), (101, False, 0)])
+def test_only_a_patch_of_the_node_protects_its_kernel_pin(tmp_path, pct, monkeypatch, vmid, dry_run, calls):
+    nodes = []
+
+    def fail(node):
+        nodes.append(node)
+        raise OSError("No space left on device")
+
+    monkeypatch.setattr("nanny_ops.machine.kernel_trial.pin.protect", fail)
+    result = supervise(tmp_path, pct, "echo '[]'", vmid=vmid, dry_run=dry_run)
+    assert (result.outcome, len(nodes), "No space left" in repr(result)) == ("nothing_to_do", calls, bool(calls))
+
+
 def resume_from(tmp_path, pct, facts: dict[str, object]):
     """Return the result of a job whose journal has these facts; its script would create the file ``ran``."""
     order = make(tmp_path, f"touch {tmp_path}/ran", plan=Plan())

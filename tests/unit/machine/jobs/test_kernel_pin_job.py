@@ -50,7 +50,7 @@ class Machine:
         if argv[0] == "sh":
             environ = {"PATH": f"{self.disk.folder}/bin:{os.defpath}", "NANNY_ROOT": str(self.disk.root)}
             return run(argv, timeout=TIME_LIMIT, env=environ)
-        has_failed = argv[0] == pin.TOOL and not self._tool(*argv[2:])
+        has_failed = list(argv[:2]) == [pin.TOOL, "kernel"] and not self._tool(*argv[2:])
         stdout = b'{"blockdevices": []}' if argv[0] == "lsblk" else b""
         return ProcessResult(argv=tuple(argv), exit_code=int(has_failed), stdout=stdout, stderr=b"No space left")
 

@@ -10,9 +10,11 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.kernel_trial import conditions, loader, pin
+from nanny_ops.machine.kernel_trial import conditions, loader, pin, state, trial, units
+from nanny_ops.machine.kernel_trial.verdict import Verdict
+from nanny_ops.protocol.agents.kernels import UNPIN
 from nanny_ops.protocol.kernel_trial import KernelPin
-from tests.fakes.boot_node import GUEST_ESP, LAYOUTS, NEW, NEWER, OLD, BootNode
+from tests.fakes.boot_node import GUEST_ESP, LAYOUTS, NEW, NEWER, OLD, PROTECTED, BootNode
 
 TRIAL = f"trial of {NEW}"
 PIN = KernelPin(kernel=OLD, instead_of=NEW, cause="trial", since="2027-01-04T03:00:00+00:00", failed_trials=1)
@@ -254,6 +256,70 @@ def test_a_broken_esp_is_reported_after_the_other_one_is_disarmed(tmp_path: Path
     with pytest.raises(MachineError, match="Input/output error"):
         disarm(machine)
     assert machine.boots(machine.uuids[1]) == NEW
+
+
+@every_layout
+def test_apt_keeps_the_pinned_kernel(machine: BootNode) -> None:
+    machine.install(NEWER)
+    assert OLD not in machine.node.read(PROTECTED)
+    pin.set(machine.node, PIN)
+    assert OLD in machine.node.read(PROTECTED)
+
+
+@every_layout
+def test_the_advice_removes_the_pin_from_the_boot_loader(machine: BootNode) -> None:
+    pin.set(machine.node, PIN)
+    for command in UNPIN.split(" && "):
+        machine.run(command.split())
+    assert (boots(machine), conditions.obstacle(machine.node)) == ({NEW}, "")
+
+
+@pytest.mark.parametrize("layout", ["tool-grub-bios", "tool-systemd-boot"])
+def test_a_pin_that_was_removed_without_a_refresh_is_named(tmp_path: Path, layout: str) -> None:
+    machine = BootNode(tmp_path, layout)
+    pin.set(machine.node, PIN)
+    machine.run(["proxmox-boot-tool", "kernel", "unpin"])
+    assert boots(machine) == {OLD}
+    assert conditions.obstacle(machine.node).endswith("removed kernel pin. Run 'proxmox-boot-tool refresh'.")
+
+
+def finish_failed_trial(machine: BootNode) -> state.TrialRecord:
+    """Run the unit of the boot after a trial that has failed, in which the disks have other names."""
+    arm(machine)
+    units.install(machine.node, 60)
+    machine.boots(machine.uuids[0], consume=True)
+    machine.boots(machine.uuids[0], consume=True)
+    machine.root_id = "/dev/sdb3_/dev/sdc3"
+    machine.write("proc/sys/kernel/osrelease", OLD)
+    machine.write("proc/sys/kernel/random/boot_id", "boot-3")
+    record = state.TrialRecord(job_id="r", phase="decided", old_kernel=OLD, new_kernel=NEW, armed_in="boot-1")
+    state.write(machine.node, record, result=record.ended("failed"))
+    Verdict(machine.node).reach()
+    return state.read(machine.node)
+
+
+@every_layout
+def test_the_old_kernel_is_pinned_after_the_disks_have_changed_their_names(machine: BootNode) -> None:
+    assert finish_failed_trial(machine).result.pinned
+    assert (boots(machine), units.exist(machine.node)) == ({OLD}, False)
+
+
+@pytest.mark.parametrize(
+    ("layout", "count", "failing"),
+    [
+        *((*one, "pin") for one in LAYOUTS),
+        ("tool-grub-uefi", 2, "update-grub"),
+        ("tool-systemd-boot", 2, "refresh AB12-0001"),
+    ],
+)
+def test_the_old_kernel_stays_the_default_if_it_cannot_be_pinned(machine: BootNode, failing: str) -> None:
+    machine.failing = {failing}
+    assert not finish_failed_trial(machine).result.pinned
+    assert boots(machine) == {OLD}
+    machine.failing = set()
+    trial.abandon(machine.node)
+    assert (boots(machine), pin.own(machine.node).kernel) == ({OLD}, OLD)
+    assert not [name for name in machine.files() if "custom.cfg" in name or "LoaderEntry" in name]
 
 
 def test_grub_is_disarmed_even_if_the_esp_cannot_be_found(tmp_path: Path) -> None:

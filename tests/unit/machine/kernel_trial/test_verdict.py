@@ -1,6 +1,7 @@
 """A node confirms a kernel under which everything works again, and otherwise returns to the old kernel, once."""
 
 import itertools
+import os
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -9,7 +10,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.kernel_trial import loader, network, pin, state, trial, units
+from nanny_ops.machine.kernel_trial import loader, network, pin, state, trial, uninstall, units
 from nanny_ops.machine.kernel_trial.__main__ import main
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.kernel_trial import CONFIRM_SECONDS, KernelPin, KernelTrial
@@ -193,13 +194,50 @@ def test_a_downgrade_is_booted_without_a_trial(machine: TrialNode) -> None:
     assert f"starts the kernel {OLD}" in obstacle(machine)
 
 
-def test_a_pin_that_fails_or_is_the_admins_is_reported(machine: TrialNode) -> None:
+def test_a_pin_that_is_the_admins_stays_and_is_reported(machine: TrialNode) -> None:
     machine.faults[NEW] = {"panic"}
     trial.begin(machine.node, "r-1")
     machine.write(pin.PIN, NEW)
     machine.reboot()
     assert (machine.result.state, machine.result.pinned, machine.node.read(pin.PIN)) == ("failed", False, NEW)
-    assert "could not be pinned" in machine.result.note
+    assert (machine.result.note, machine.is_clean) == (f"The admin has pinned the kernel {NEW}.", True)
+
+
+@pytest.fixture
+def unpinned(machine: TrialNode) -> TrialNode:
+    """A node whose new kernel has failed, and on which proxmox-boot-tool fails."""
+    machine.faults[NEW], machine.broken = {"storage"}, {"proxmox-boot-tool"}
+    assert (machine.try_kernel().state, machine.result.pinned) == ("failed", False)
+    return machine
+
+
+def test_without_a_pin_the_old_kernel_stays_the_default_until_a_boot_can_pin_it(unpinned: TrialNode) -> None:
+    unpinned.reboot()
+    assert unpinned.booted == [OLD, NEW, OLD, OLD]
+    assert f"stays the default for now; run 'proxmox-boot-tool kernel pin {OLD} && " in unpinned.result.note
+    unpinned.broken = set()
+    unpinned.reboot()
+    assert (unpinned.kernel, unpinned.is_clean, pin.own(unpinned.node).kernel) == (OLD, True, OLD)
+
+
+def test_without_a_pin_a_maintenance_and_the_uninstaller_keep_the_old_kernel(
+    unpinned: TrialNode,
+) -> None:
+    assert "could not be pinned" in trial.begin(unpinned.node, "r-2").result.note
+    assert uninstall.main(unpinned.node) == uninstall.STILL_ARMED
+    unpinned.reboot()
+    assert unpinned.kernel == OLD
+    unpinned.broken = set()
+    assert (trial.begin(unpinned.node, "r-3"), unpinned.is_clean) == (None, True)
+    unpinned.reboot()
+    assert unpinned.kernel == OLD
+
+
+def test_a_pin_of_the_admin_ends_the_wait_for_ours(unpinned: TrialNode) -> None:
+    unpinned.write(pin.PIN, NEWER)
+    unpinned.install(NEWER)
+    os.utime(unpinned.root / pin.RECORD, (0, 0))
+    assert (uninstall.main(unpinned.node), unpinned.is_clean, unpinned.node.read(pin.PIN)) == (0, True, NEWER)
 
 
 def test_a_failed_disarming_is_reported_and_repeated_at_the_next_boot(machine: TrialNode) -> None:

@@ -66,6 +66,8 @@
     - /etc/credstore/nanny-agent.token
     - /etc/credstore/nanny-agent.enrollment-token
     - /etc/kernel/nanny-ops-pin.json
+    - /etc/dpkg/dpkg.cfg.d/nanny-ops-pin
+    - /etc/kernel/nanny-ops-pin.sh
     - /var/lib/nannyagent
     - /var/lib/nanny-agent-helper
     - /var/tmp/nanny-apt-cache
