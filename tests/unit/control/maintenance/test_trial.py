@@ -32,7 +32,7 @@ UNCONFIRMED = [
         f"link on eno1, gateway 192.0.2.1. The node runs the kernel {OLD}, which is pinned",
     ),
     (replace(FAILED, missing=[]), "kernel_failed", f"The kernel {NEW} did not finish its trial boot"),
-    (replace(FAILED, pinned=False), "kernel_not_pinned", f"is not pinned, so the next reboot starts {NEW}"),
+    (replace(FAILED, pinned=False), "kernel_not_pinned", f"runs the kernel {OLD}, which is not pinned."),
     (
         replace(FAILED, state="unrelated", pinned=False),
         "missing_after_reboot",
