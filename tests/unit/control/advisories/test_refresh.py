@@ -14,7 +14,7 @@ import pytest
 from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.feeds import feed as advisory_feed
-from nanny_ops.control.fleet import end_of_life
+from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support import outbound
 from nanny_ops.errors import ValidationFailed
@@ -210,4 +210,4 @@ def test_the_publishers_are_asked_through_the_proxy_and_a_mirror_directly(site: 
 def test_a_current_release_of_ubuntu_has_a_feed_and_an_end_of_support(version: str, series: str) -> None:
     (feed,) = feed_catalogue.of_release(feed_catalogue.release_of("ubuntu", version))
     assert feed.file == f"com.ubuntu.{series}.pkg.json.xz"
-    assert version in end_of_life.ENDS["ubuntu"]
+    assert version in fleet_end_of_life.ENDS["ubuntu"]
