@@ -27,8 +27,10 @@ from nanny_ops.errors import NannyError
 
 #: Messages that Apprise sends as one.
 COMBINED = 100
-#: Seconds of a lease, which covers waiting for a process, and between two messages through Apprise.
-LEASE, MIN_INTERVAL = 2 * sender.DEADLINE + 10, 10
+#: Seconds of a lease, by the type of target; with Apprise it also covers waiting for a process.
+LEASE = {"webhook": 60, "apprise": 2 * sender.DEADLINE + 10}
+#: Seconds between two messages through Apprise.
+MIN_INTERVAL = 10
 #: Seconds before the first retry, between two at most, and between two probes at least once the pause has grown.
 FIRST_RETRY, MAX_RETRY, PROBE_INTERVAL = 5, 900, 60
 GIVE_UP = timedelta(hours=24)
@@ -93,7 +95,8 @@ def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]
     else:
         due = _due(tx, target, now, COMBINED if target.type == "apprise" else 1)
         due = list(takewhile(lambda one: _can_be_combined(one) and one.answers == due[0].answers, due)) or due[:1]
-    return notification_store.change(tx, target, claim=secrets.token_hex(16), not_before=_after(now, LEASE)), due
+    until = _after(now, LEASE[target.type])
+    return notification_store.change(tx, target, claim=secrets.token_hex(16), not_before=until), due
 
 
 def record(tx: Tx, claimed: Target, attempted: Sequence[Delivery], result: Attempt, now: datetime) -> None:

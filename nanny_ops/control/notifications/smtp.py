@@ -20,6 +20,8 @@ from nanny_ops.errors import ServiceFailed
 
 #: Seconds for the connection and for each answer of the server, and for its answer to QUIT, which changes nothing.
 TIMEOUT, QUIT_TIMEOUT = 15, 1
+#: Seconds for the answer to the content. A server may filter the mail first, and delivers it even if nobody waits.
+DATA_TIMEOUT = 120
 OK, CLOSING, NEEDS_LOGIN, BAD_ADDRESS = 250, 421, 530, 553
 #: What to say of an error, by the first class that fits; the server's own words may repeat the password.
 _ADVICE: tuple[tuple[type[Exception], str], ...] = (
@@ -54,6 +56,7 @@ def send(plugin: Any, message: Mapping[str, Any], settled: Answers, *, html: boo
             answers, details = answers | new, {}
             if mail_answers.accepted(new):
                 mail = _mail(plugin, message, _note(plugin, answers), html=html)
+                _set_timeout(server, DATA_TIMEOUT)
                 status, text = server.data(mail.as_bytes())
                 if status != OK:
                     raise smtplib.SMTPDataError(status, text)
@@ -93,9 +96,13 @@ def _begin(server: smtplib.SMTP, plugin: Any, recipients: Sequence[str]) -> dict
 def _quit(server: smtplib.SMTP) -> None:
     """End the session. The server has the mail already, so a failure must not cause another attempt."""
     with suppress(OSError):
-        if server.sock:
-            server.sock.settimeout(QUIT_TIMEOUT)
+        _set_timeout(server, QUIT_TIMEOUT)
         server.quit()
+
+
+def _set_timeout(server: smtplib.SMTP, seconds: int) -> None:
+    if server.sock:
+        server.sock.settimeout(seconds)
 
 
 def _connect(plugin: Any) -> smtplib.SMTP:

@@ -42,7 +42,7 @@ async def test_the_lease_of_a_dead_control_plane_lapses(site: Site) -> None:
     site.queued()
     assert site.database.write_now(lambda tx: retry.claim(tx, site.target_id, site.now))
     assert not await site.deliver()
-    site.now += timedelta(seconds=retry.LEASE)
+    site.now += timedelta(seconds=retry.LEASE["webhook"])
     assert await site.deliver()
 
 

@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.installation.checks import destinations
-from nanny_ops.control.notifications import message, outbox, sender
+from nanny_ops.control.notifications import message, outbox, sender, smtp
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.notifier import Notifier
@@ -94,6 +94,14 @@ async def test_a_failure_after_the_mail_is_accepted_repeats_nothing(site: Site, 
     mailbox.at_quit = at_quit
     assert [await later(site, "pve1"), await later(site)] == [True, False]
     assert (mailbox.envelopes, log(site)[0].status) == ([[GOOD, BAD]], "sent")
+
+
+async def test_a_mail_that_the_server_filters_for_longer_than_its_other_answers_take_arrives_once(
+    site: Site, mailbox: Mailbox
+) -> None:
+    mailbox.delay = smtp.TIMEOUT + 1
+    assert [await later(site, "pve1"), await later(site)] == [True, False]
+    assert nodes(mailbox, GOOD) == ["pve1"]
 
 
 async def test_a_stop_waits_for_a_mail_that_the_server_is_slow_to_confirm(site: Site, mailbox: Mailbox) -> None:
