@@ -146,7 +146,7 @@ def test_the_forms_send_a_test_and_show_its_result(server: Server, open_console:
         expect(page.locator("main")).to_contain_text("refused gone@example.com (status 550)", timeout=60_000)
         expect(page.locator("main")).not_to_contain_text("not delivered")
         page.get_by_label("Send to").fill("ops@example.com")
-        page.on("dialog", lambda dialog: dialog.accept())
         page.get_by_role("button", name="Save").click(timeout=60_000)
+        confirm(page)
         page.get_by_text("Saved mail. Sent a test message to ops@example.com.").wait_for()
     assert [mail["From"].addresses[0].addr_spec for mail in mailbox.mails] == ["gone@example.com", "ops@example.com"]
