@@ -378,7 +378,7 @@ def _to_unset(context: typer.Context, unset: list[str] | None) -> tuple[list[str
     """Return the parameters that ``--unset`` resets, and the single exclusions that it ends. Raises SettingsError."""
     options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
     names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
-    reset, ended = [], []
+    reset, ended = list[str](), list[tuple[str, str]]()
     for text in patch_choice.split_values(unset):
         word, has_value, value = text.lstrip("-").partition("=")
         if word not in names:
