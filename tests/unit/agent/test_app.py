@@ -21,6 +21,7 @@ from nanny_ops.protocol.agents.enrollment import TokenFile
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.fakes.control_plane import URL, FakeControlPlane, no_sleep, patch_record, refuse
 from tests.fakes.machine_client import FACTS, FakeMachineClient
+from tests.fakes.policies import OWN_SCRIPTS
 from tests.support.waiting import until_async
 
 
@@ -44,7 +45,8 @@ class Daemon:
     def __init__(self, tmp_path: Path) -> None:
         self.plane, self.machine = FakeControlPlane(), FakeMachineClient(tmp_path)
         self.plane.stream = endless
-        self.settings = settings(tmp_path)
+        (tmp_path / "policy.toml").write_text(OWN_SCRIPTS)
+        self.settings = settings(tmp_path, policy_file=str(tmp_path / "policy.toml"))
         self.store = TokenStore(self.settings.token_path)
         self.store.save(tokens("agent-1"))
         self.dependencies = Dependencies(

@@ -16,12 +16,12 @@ from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker, kind_of
 from nanny_ops.errors import DiskFull
 from nanny_ops.machine.interface.verbs import GetJob, JobPhase, JobState
-from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol.logic.progress import RUNNING, WATCH
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.patch_report import Step
 from tests.fakes.control_plane import FakeControlPlane, make_context, patch_record, refuse
 from tests.fakes.machine_client import FakeMachineClient
+from tests.fakes.policies import with_own_scripts
 
 
 class Killed(BaseException):
@@ -558,7 +558,7 @@ def test_an_order_is_judged_by_the_policy_as_it_is_when_the_order_comes(bench: B
     async def go() -> None:
         worker = Worker(bench.context, bench.spool)
         for order, modes in (("op-1", {"dry-run"}), ("op-2", {"apply"})):
-            worker.renew(replace(bench.context, policy=Policy(modes=frozenset(modes))))
+            worker.renew(replace(bench.context, policy=with_own_scripts(modes=frozenset(modes))))
             worker.submit("record", "create", bench.plane.add(patch_record(order, mode="apply")))
             await worker.idle()
 

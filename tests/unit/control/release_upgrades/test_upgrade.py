@@ -18,6 +18,7 @@ from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.machine.trust.policy import Policy, report
 from nanny_ops.protocol.text.clock import stamp
+from tests.fakes.policies import with_own_scripts
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
 from tests.unit.control.batch_site import TEAM
@@ -72,8 +73,11 @@ def test_a_policy_that_allows_patches_does_not_allow_it(fleet: TestClient, monke
 @pytest.mark.parametrize(
     ("policy", "for_hooks"),
     [
-        (Policy(operations=frozenset({"release-upgrade"})), "tasks of the kind patch"),
-        (Policy(operations=frozenset({"release-upgrade", "patch"}), scripts=frozenset({"0" * 64})), "the script hook"),
+        (with_own_scripts(operations=frozenset({"release-upgrade"})), "tasks of the kind patch"),
+        (
+            with_own_scripts(operations=frozenset({"release-upgrade", "patch"}), scripts=frozenset({"0" * 64})),
+            "the script hook",
+        ),
     ],
 )
 def test_the_rules_for_patches_apply_only_to_its_hooks(

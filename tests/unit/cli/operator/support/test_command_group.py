@@ -61,9 +61,9 @@ def test_the_whole_help_has_every_option() -> None:
     short, whole = (
         CliRunner().invoke(operator.app, ["patch", "run", word]).output for word in ("--help", "--help-all")
     )
-    assert "In a pool." not in short
+    assert "In a pool or" not in short
     assert "--pool" in short
-    assert "In a pool." in whole
+    assert "In a pool or" in whole
 
 
 def test_arguments_that_do_not_fit_are_in_the_whole_help() -> None:
