@@ -9,7 +9,6 @@ from typing import Annotated, Any, get_args
 import typer
 
 from nanny_ops.cli.operator.patching.patch_choice import warn_if_unprotected
-from nanny_ops.cli.operator.patching.patch_run import resolve_target
 from nanny_ops.cli.operator.support import repetition
 from nanny_ops.cli.operator.support.choice import OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun
@@ -17,6 +16,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
+from nanny_ops.cli.operator.support.target import resolve_target
 from nanny_ops.cli.terminal.table import (
     AsJson,
     Column,

@@ -17,11 +17,12 @@ from nanny_ops.cli.operator.support.choice import choice as one_of
 from nanny_ops.cli.operator.support.command_group import typed_options
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, is_vmid, pick
+from nanny_ops.cli.operator.support.name_lookup import find_agent
 from nanny_ops.cli.operator.support.short_id import prefix_callback
+from nanny_ops.cli.operator.support.target import resolve_target, vmids_of
 from nanny_ops.cli.terminal.table import AsJson, show_one, warn
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, NannyError, SettingsError
+from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.operation import parse_vmid
@@ -401,31 +402,6 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
     show_batch(batch, as_json=as_json)
     if not batch.placed:
         raise typer.Exit(EMPTY)
-
-
-def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
-    """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
-    if agent:
-        return find_agent(client, agent)["agent_id"], guest if is_vmid(guest) else str(
-            vmids_of(client, agent, [guest])[0]
-        )
-    if not guest:
-        raise SettingsError("Name the targets: --agent for a host, --guest for a guest, or a selection such as --all.")
-    found = pick(client.inventory("guests", 100_000), guest, GUEST_NAMES, "guest")
-    return found["agent_id"], f"{found['kind']}-{found['vmid']}"
-
-
-def vmids_of(client: Client, agent: str, guests: list[str]) -> list[int]:
-    """Return the numbers of guests; with an agent, of those on its node. Raises NotFound, Conflict."""
-    known = client.inventory("guests", 100_000)
-    if agent:
-        agent_id = find_agent(client, agent)["agent_id"]
-        known = [guest for guest in known if guest["agent_id"] == agent_id]
-    vmids = [pick(known, guest, GUEST_NAMES, "guest")["vmid"] for guest in guests]
-    for vmid in vmids:
-        if sum(guest["vmid"] == vmid for guest in known) > 1:
-            raise Conflict(f"Several clusters have a guest {vmid}; select it by its number and --cluster.")
-    return vmids
 
 
 def _is_single(select: dict[str, Any], guests: list[str]) -> bool:
