@@ -59,9 +59,7 @@ from nanny_ops.errors import (
     Unauthorized,
     Unavailable,
     Unreachable,
-    ValidationFailed,
 )
-from nanny_ops.protocol.logic import newer_fields
 
 #: Connect and read timeouts of one attempt, in seconds.
 CONNECT, CHUNK_SIZE = 10.0, 30.0
@@ -209,20 +207,12 @@ class Client(
         repeatable: bool = False,
         timeout: float | None = None,
     ) -> httpx.Response:
-        """Send a request with only those newer fields that it needs, so that an older control plane takes it."""
-        if method == "POST" and isinstance(body, dict):
-            body = newer_fields.to_create(path, body)
+        """Send a request, and retry it if it is ``repeatable``. Raises NannyError."""
         wait = self._http.timeout if timeout is None else httpx.Timeout(timeout, connect=CONNECT)
         request = partial(
-            self._http.request, method, path, content=content, params=query, headers=headers, timeout=wait
+            self._http.request, method, path, content=content, json=body, params=query, headers=headers, timeout=wait
         )
-        while True:  # each round has one field less
-            try:
-                return self._try(partial(request, json=body), TRIES if repeatable else 1)
-            except ValidationFailed as error:
-                body = newer_fields.without_refused(body, error.field) if isinstance(body, dict) else None
-                if body is None:
-                    raise
+        return self._try(request, TRIES if repeatable else 1)
 
     def _try(self, send: Callable[[], httpx.Response], tries: int) -> httpx.Response:
         """Send a request; retry it after a broken connection, 429 or 503. Raises NannyError."""

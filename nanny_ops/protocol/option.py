@@ -4,19 +4,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
-#: The major and the minor number of a version.
-Release = tuple[int, int]
-FIRST_RELEASE: Release = (0, 1)
 #: The lines of a schedule's description to which a flag can add words.
 Line = Literal["updates", "after a failure"]
 
 
 @dataclass(frozen=True, kw_only=True)
 class Option:
-    """The declaration of an option; all but ``since`` and ``help`` is only for a flag that is off by default."""
+    """The declaration of an option; all but ``help`` is only for a flag that is off by default."""
 
-    #: The release that has added it. At its default, a later option is neither sent nor part of a plan's hash.
-    since: Release = FIRST_RELEASE
     #: The feature without which an agent must not get an order that has it.
     feature: str = ""
     #: If a careful schedule has it: what the preview of a schedule that lacks it calls it.

@@ -98,7 +98,6 @@ class PatchOptions:
     replace_packages: Annotated[
         bool,
         Option(
-            since=(0, 7),
             careful="updates that replace a package",
             words=("updates", "renamed packages are replaced"),
             help="Allow updates that replace packages, if there is a snapshot or backup.",
@@ -114,28 +113,26 @@ class PatchOptions:
     #: Storage for a new backup; if empty, none is created and a recent one must exist.
     backup_storage: Annotated[str, MaxLen(128)] = ""
     #: Never remove a backup that the order makes; it is then an ordinary one, which the storage's retention counts.
-    keep_backups: Annotated[bool, Option(since=(0, 4))] = False
+    keep_backups: Annotated[bool, Option()] = False
     rollback: Rollback = "auto"
     #: A lost function, such as a page that is gone or a service that cannot start again, first gets a restart, and
     #: then counts as broken, which rolls back. Otherwise the target is only degraded.
     undo_losses: Annotated[
         bool,
         Option(
-            since=(0, 6),
             careful="the rollback for a failed web page or port",
             words=("after a failure", "a failed web page or port causes a rollback"),
             help="Also roll back after a partial failure, such as a web page that returns 404.",
         ),
     ] = False
     #: With the probe ``services``: save the installed version of each replaced package for 14 days, for a downgrade.
-    save_packages: Annotated[
-        bool, Option(since=(0, 7), help="Save replaced packages for a downgrade; needs the health check.")
-    ] = True
+    save_packages: Annotated[bool, Option(help="Save replaced packages for a downgrade; needs the health check.")] = (
+        True
+    )
     #: With that: a guest that the patch breaks, and that cannot be rolled back, gets its likely suspect downgraded.
     auto_downgrade: Annotated[
         bool,
         Option(
-            since=(0, 7),
             careful="the downgrade where no rollback is possible",
             only_with="save_packages",
             words=("after a failure", "without a snapshot, the suspected update is downgraded"),
@@ -153,17 +150,16 @@ class PatchOptions:
     probes: Annotated[list[Probe], MaxLen(MAX_PROBES)] = field(default_factory=list)
     #: Restart the services that still use replaced files, before post hooks and probes; except those that these names
     #: or patterns match.
-    restart_services: Annotated[bool, Option(since=(0, 3))] = False
-    restart_except: Annotated[list[Word], MaxLen(100), Option(since=(0, 3))] = field(default_factory=list)
+    restart_services: Annotated[bool, Option()] = False
+    restart_except: Annotated[list[Word], MaxLen(100), Option()] = field(default_factory=list)
     #: Also update the images of the guest's Docker Compose projects; those with data outside the snapshot only if
     #: they are named, and then without an automatic rollback.
-    update_images: Annotated[bool, Option(since=(0, 3))] = False
-    accept_outside_data: Annotated[list[Word], MaxLen(100), Option(since=(0, 3))] = field(default_factory=list)
+    update_images: Annotated[bool, Option()] = False
+    accept_outside_data: Annotated[list[Word], MaxLen(100), Option()] = field(default_factory=list)
     #: With ``update_images``: also update the stacks of Portainer, which are otherwise only listed.
     portainer_stacks: Annotated[
         bool,
         Option(
-            since=(0, 7),
             careful="updates of Portainer's stacks",
             only_with="update_images",
             words=("updates", "Portainer's stacks are updated"),
@@ -172,9 +168,9 @@ class PatchOptions:
     ] = False
     #: Also run the updaters of the guest's applications; without a snapshot only those that ``accept_outside_data``
     #: names.
-    run_updaters: Annotated[bool, Option(since=(0, 5))] = False
+    run_updaters: Annotated[bool, Option()] = False
     #: Try the change on a clone of the container first; the guest then gets the clone's versions, or is left as it was.
-    rehearse: Annotated[bool, Option(since=(0, 3), feature=REHEARSAL)] = False
+    rehearse: Annotated[bool, Option(feature=REHEARSAL)] = False
 
     @property
     def saves_packages(self) -> bool:

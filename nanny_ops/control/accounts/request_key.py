@@ -1,21 +1,17 @@
 """Idempotency-Keys: a request that is repeated with the same key returns the result of the first one."""
 
 import hashlib
-import json
-from dataclasses import Field, dataclass, fields
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT
+from nanny_ops.control.support.digest import digest_of
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.logic import newer_fields
 
 #: How long a key is valid.
 LIFETIME = timedelta(days=1)
-#: At their defaults, newer fields are no part of a digest, so that a request that is repeated across an upgrade is
-#: still the same. Releases have stored digests that include the three exceptions.
-ADDED_FIELDS = frozenset({*newer_fields.DEFAULTS, "careful"}) - {"force", "start", "wait_for_repair_seconds"}
 
 
 @dataclass(frozen=True)
@@ -37,16 +33,7 @@ def read(person: Person, key: str, request: Any) -> RequestKey:
     Nor do those of one user's tokens for different teams, since the same request selects other machines there.
     """
     name = hashlib.sha256(f"{person.id}{_team(person)}|{key}".encode()).hexdigest() if key else None
-    return RequestKey(name, hashlib.sha256(json.dumps(request, default=_content, sort_keys=True).encode()).hexdigest())
-
-
-def _content(record: Any) -> dict[str, Any]:
-    values = ((field, getattr(record, field.name)) for field in fields(record))
-    return {field.name: value for field, value in values if field.name not in ADDED_FIELDS or value != _default(field)}
-
-
-def _default(field: Field[Any]) -> Any:
-    return field.default_factory() if callable(field.default_factory) else field.default
+    return RequestKey(name, digest_of(request))
 
 
 def _team(person: Person) -> str:

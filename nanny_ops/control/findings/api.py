@@ -2,11 +2,9 @@
 
 from typing import Annotated, Any, Literal
 
-from fastapi import Request
 from pydantic import BaseModel, ConfigDict, Field
 
 from nanny_ops.control.findings import finding_service
-from nanny_ops.control.http import user_agent
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
@@ -18,19 +16,6 @@ MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such finding"},
 }
-#: The kinds that the client of 0.3.0 knows; it raises KeyError for a gap of any other. Never add one.
-KINDS_OF_OLD_CLIENTS = frozenset(
-    {
-        "backup_failed",
-        "storage_filling",
-        "certificate",
-        "no_backup",
-        "end_of_life",
-        "no_schedule",
-        "old_snapshot",
-        "version_drift",
-    }
-)
 
 
 class FindingMute(BaseModel):
@@ -58,11 +43,9 @@ async def list_findings(
 
 
 @router.get("/unknown")
-async def list_finding_gaps(person: AsPerson, control: Control, paging: Paging, request: Request) -> Listed[FindingGap]:
+async def list_finding_gaps(person: AsPerson, control: Control, paging: Paging) -> Listed[FindingGap]:
     """List what the checks could not know; a finding may be missing there."""
     found = await control.database.read(lambda tx: finding_service.gaps(tx, person.teams))
-    if user_agent.may_be_old_client(request):
-        found = [gap for gap in found if gap.kind in KINDS_OF_OLD_CLIENTS]
     return paging.of(found[paging.offset :][: paging.limit], len(found))
 
 

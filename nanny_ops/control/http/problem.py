@@ -18,6 +18,7 @@ from pydantic import ValidationError
 from starlette.exceptions import HTTPException
 from starlette.types import Scope
 
+from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import is_query_error
 from nanny_ops.control.http.address import API_VERSION, OPERATOR_PATHS
@@ -190,8 +191,10 @@ def from_validation(errors: list[Any], body_fields: Sequence[str] = ()) -> BadRe
     message = f"{fields[0]['field']}: {fields[0]['problem']}"
     if any(item["type"] in UNKNOWN_FIELD and item["loc"][-1] == "careful" for item in errors):
         message = f"{message.removesuffix('.')}. {careful.ELSEWHERE}"
-    elif body_fields and first["type"] in UNKNOWN_FIELD and tuple(first["loc"][:-1]) == ("body",):
-        message += f" Its fields are: {', '.join(body_fields)}."
+    elif first["type"] in UNKNOWN_FIELD:
+        message += f" Check the spelling, or upgrade the control plane if the client is newer than {__version__}."
+        if body_fields and tuple(first["loc"][:-1]) == ("body",):
+            message += f" The fields are: {', '.join(body_fields)}."
     elif first["type"] == "missing" and (hints := _hints_for_missing(errors, body_fields)):
         message = " ".join([f"{message.removesuffix('.')}.", *hints])
     return ValidationFailed(message, field=fields[0]["field"], fields=fields)

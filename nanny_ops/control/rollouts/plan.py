@@ -1,7 +1,6 @@
 """The plan of a rollout: its targets by ring with their expected changes, and the hash that approvals bind to."""
 
-import hashlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, fields, replace
 from datetime import datetime
@@ -26,9 +25,9 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
 from nanny_ops.control.rollouts.timing import Workload
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.support.digest import digest_of
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.logic import newer_fields
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
@@ -63,13 +62,8 @@ class Plan:
 
     def digest(self) -> str:
         """Return the hash of everything that an approver agrees to."""
-        rings = [_without_defaults(vars(ring)) for ring in self.request.rings]
-        policy = _without_defaults(vars(self.request.policy))
-        given = {field.name: getattr(self.request, field.name) for field in fields(RolloutTerms)}
-        given = _without_defaults(given) | {"rings": rings, "policy": policy}
-        for part in ("select", "exclude"):
-            given[part] = _without_defaults(vars(given[part]))
-        terms = [(name, value) if name in newer_fields.DEFAULTS else value for name, value in given.items()]
+        # A subclass may have other defaults than the record that is stored.
+        terms = msgspec.convert(msgspec.to_builtins(self.request), RolloutTerms)
         targets = [
             (
                 row.ring,
@@ -84,14 +78,7 @@ class Plan:
             )
             for row, plan in self.entries
         ]
-        content = [terms, self.request.window, self.request.until, targets]
-        return hashlib.sha256(msgspec.json.encode(content, order="sorted")).hexdigest()
-
-
-def _without_defaults(values: Mapping[str, Any]) -> dict[str, Any]:
-    """Leave out the newer fields that are not set, so that a plan of an earlier release keeps its hash."""
-    defaults = newer_fields.DEFAULTS
-    return {name: value for name, value in values.items() if name not in defaults or value != defaults[name]}
+        return digest_of([terms, self.request.window, self.request.until, msgspec.to_builtins(targets)])
 
 
 def is_hash(given: str, digest: str) -> bool:
@@ -113,8 +100,8 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
         raise ValidationFailed("policy.expires_at: leave it out; the window limits the tasks.", field="policy")
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
         raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
-    for name in ("if_gone", "if_untested"):
-        if terms.versions != "tested" and getattr(terms, name) != newer_fields.DEFAULTS[name]:
+    for name, default in (("if_gone", "skip"), ("if_untested", "install")):
+        if terms.versions != "tested" and getattr(terms, name) != default:
             raise ValidationFailed(f"{name}: has no effect unless versions is tested.", field=name)
     patch_kind.check_arguments(terms.policy)
     options.check(tx, terms.policy, "lxc:0", team_id)

@@ -183,10 +183,14 @@ class Run:
         reselect = not touched and not self.order.request_as(Origin).retry_of
         return rollout_plan.replan(self.tx, self.progress, self.request, self.now, reselect=reselect)
 
+    def has_stored(self, plan: rollout_plan.Plan) -> bool:
+        """Return whether a plan equals the stored one. The stored hash cannot tell: an upgrade may change digests."""
+        return plan.digest() == rollout_plan.load(self.tx, self.progress, self.request).digest()
+
     def refresh_plan(self) -> bool:
         """Plan again, and ask for approval again if the plan has changed; return whether it has."""
         plan = self.current_plan()
-        if plan.digest() == self.progress.plan_hash:
+        if self.has_stored(plan):
             return False
         rollout_plan.save(self.tx, self.progress, plan)
         self.request_approval("The plan has changed and needs approval again.")

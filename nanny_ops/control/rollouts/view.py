@@ -63,7 +63,9 @@ def plan(tx: Tx, person: Person, rollout_id: str, now: datetime) -> RolloutPlan:
     """
     run = Run.load(tx, order_service.get(tx, person, rollout_id, "rollout"), now)
     if run.progress.state == "awaiting_approval":
-        return rollout_plan.to_response(tx, replace(run.progress, plan_hash=""), run.current_plan(), now)
+        current = run.current_plan()
+        progress = run.progress if run.has_stored(current) else replace(run.progress, plan_hash="")
+        return rollout_plan.to_response(tx, progress, current, now)
     return rollout_plan.to_response(tx, run.progress, rollout_plan.load(tx, run.progress, run.request), now)
 
 

@@ -22,10 +22,7 @@ from typing import Any
 import msgspec
 
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed
-from nanny_ops.machine.interface.plan import FROM_ORDER, Plan
-from nanny_ops.machine.interface.verbs import JOBS, DrainJob, Job, JobResult, ScriptJob
-from nanny_ops.protocol.option import FIRST_RELEASE
-from nanny_ops.protocol.patch_order import DECLARED
+from nanny_ops.machine.interface.verbs import JOBS, Job, JobResult, ScriptJob
 
 #: Folder of the jobs in the state directory of the agent or its helper.
 FOLDER = "jobs"
@@ -202,60 +199,12 @@ def directory_of(jobs_dir: Path, job_id: str) -> Path:
 
 
 def _written(job: Job) -> bytes:
-    """Return the order without its scripts, which are beside it and are named by their SHA-256.
-
-    Releases up to 0.4.0 write an order again to check its seal. The bytes are those of 0.4.0, so that such an agent
-    can still end a job after its update was undone.
-    """
-    order = asdict(job)
-    for snapshot in order.get("snapshots", ()):
-        if not snapshot["images"]:
-            del snapshot["images"]
-    _drop_unset(order, "start", "after_patch", "guards_state", "is_unattended", "forbids_pins", "served_storages")
-    _drop_unset(order, "kernel_trial", "kernel_trial_refusal")
-    if isinstance(job, DrainJob):
-        _drop_unset(order["spec"], "without_reboot", "kernel_trial", "kernel")
-    if not isinstance(job, ScriptJob):
-        return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
-    del order["script"]
-    _shorten_script_job(job, order)
+    """Return the order without its scripts, which are beside it and are named by their SHA-256."""
+    order = {"kind": job.kind, **asdict(job)}
+    if isinstance(job, ScriptJob):
+        for holder in (order, *(order["plan"]["hooks"] if job.plan else ())):
+            del holder["script"]
     return json.dumps(order, sort_keys=True).encode()
-
-
-def _drop_unset(fields: dict[str, Any], *names: str) -> None:
-    for name in names:
-        if name in fields and not fields[name]:
-            del fields[name]
-
-
-def _shorten_script_job(job: ScriptJob, order: dict[str, Any]) -> None:
-    """Remove those later fields that have their defaults."""
-    if job.plan is not None:
-        _shorten_plan(order["plan"])
-    if job.output == "packages":
-        del order["output"]
-    if job.images is not None and not job.images.portainer_stacks:
-        del order["images"]["portainer_stacks"]
-    for name in ("images", "updaters", "reads_connections", "client", "regression_check", "pins"):
-        if not order[name]:
-            del order[name]
-
-
-def _shorten_plan(plan: dict[str, Any]) -> None:
-    """Remove the scripts of a plan's hooks, and those later fields that have their defaults."""
-    for hook in plan["hooks"]:
-        del hook["script"]
-    added = {"verifies": "", "reboot": "never", "release_upgrade": None, "bind_snapshots": False, "may_remedy": False}
-    added |= {"clone_only": False, "carried": None, "after_rollback": False, "downgrade": None}
-    added |= {name: getattr(Plan(), name) for name in FROM_ORDER if DECLARED[name].since > FIRST_RELEASE}
-    for name, default in added.items():
-        if plan[name] == default:
-            del plan[name]
-    if not plan["served_storages"]:
-        del plan["served_storages"]
-    upgrade = plan.get("release_upgrade")
-    if upgrade and not upgrade["wait_for_repair_seconds"]:
-        del upgrade["wait_for_repair_seconds"]
 
 
 def _unknown_options(stored: Any, known: Any) -> Iterator[str]:

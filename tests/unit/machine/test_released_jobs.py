@@ -8,6 +8,7 @@ import hashlib
 import json
 import os
 import shutil
+from dataclasses import asdict
 from pathlib import Path
 
 import pytest
@@ -78,17 +79,10 @@ def test_a_job_of_a_later_release_is_not_continued_if_its_new_option_is_on(tmp_p
     assert end(directory).outcome == "unknown"
 
 
-def test_an_order_without_later_options_has_the_plan_that_0_4_0_would_write(tmp_path: Path) -> None:
-    directory = begun_by("0.4.0", tmp_path)
-    job = job_store.read_order(directory)
-    job_store.write_order(tmp_path / "again", job)
-    assert (tmp_path / "again" / job.job_id / "order.json").read_text() == (directory / "order.json").read_text()
-
-
-def test_an_order_without_a_kernel_trial_has_none_of_its_fields(tmp_path: Path) -> None:
+def test_an_order_is_written_with_all_its_fields(tmp_path: Path) -> None:
     spec = DrainSpec(action="check", maintenance_id="m")
     reboot = RebootJob(job_id="r-1", vmid=None, reason="", timeout_seconds=60)
     for job in (DrainJob(job_id="d-1", spec=spec, timeout_seconds=60), reboot):
         job_store.write_order(tmp_path, job)
-        assert "kernel" not in (tmp_path / job.job_id / "order.json").read_text()
+        assert json.loads((tmp_path / job.job_id / "order.json").read_text()).keys() == {"kind", *asdict(job)}
         assert job_store.read_order(tmp_path / job.job_id) == job

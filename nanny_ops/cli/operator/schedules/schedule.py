@@ -31,7 +31,6 @@ from nanny_ops.cli.terminal.value_format import written
 from nanny_ops.client import Client
 from nanny_ops.errors import Forbidden, NannyError, SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
-from nanny_ops.protocol.logic import newer_fields
 from nanny_ops.protocol.schedule import ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.choice import refusal
 
@@ -249,7 +248,7 @@ def change(
         request |= _new_when(old, window or "", time or "", length, time_zone)
         if request["maintenance"] is None and not only_preview:
             patch_choice.warn_if_unprotected(request["policy"])
-        changed = client.replace_schedule(stored.id, newer_fields.to_replace(request, asdict(stored)), dry=only_preview)
+        changed = client.replace_schedule(stored.id, request, dry=only_preview)
     if only_preview:
         schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)
     else:

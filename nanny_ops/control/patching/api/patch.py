@@ -2,12 +2,8 @@
 
 from typing import TYPE_CHECKING, Annotated, Any, cast
 
-import fastapi
 from fastapi import Body, Query, Response
-from fastapi.encoders import jsonable_encoder
-from fastapi.responses import JSONResponse
 
-from nanny_ops.control.http import user_agent
 from nanny_ops.control.http.admission import AnyTypeRoute
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
@@ -25,7 +21,7 @@ from nanny_ops.control.orders.api.order import (
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.state import Control
-from nanny_ops.protocol.operation import GOOD, parse_vmid
+from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import Mode, PatchOperation, PatchRequest
 
 router = Router(prefix="/api/patches", tags=["patches"], route_class=AnyTypeRoute)
@@ -85,29 +81,13 @@ async def list_patches(
     return cast("Listed[PatchOperation]", await list_orders(control, person, "patch", paging, given))
 
 
-@router.get("/{order_id}", responses=MISSING, response_model=PatchOperation)
-async def get_patch(
-    order_id: str, person: AsPerson, control: Control, request: fastapi.Request
-) -> PatchOperation | JSONResponse:
+@router.get("/{order_id}", responses=MISSING)
+async def get_patch(order_id: str, person: AsPerson, control: Control) -> PatchOperation:
     """Show a task with its package list and its result."""
     now = control.clock()
-    patch = await control.database.read(
+    return await control.database.read(
         lambda tx: target_record.patch_in_detail(tx, order_service.get(tx, person, order_id, "patch"), now)
     )
-    has_failed = patch.outcome is not None and patch.outcome not in GOOD
-    if has_failed and user_agent.is_old_collection(request):
-        return _for_old_collection(patch)
-    return patch
-
-
-def _for_old_collection(patch: PatchOperation) -> JSONResponse:
-    """Return a failed patch to a collection that prints ``explanation`` in place of ``reason`` if that key exists."""
-    body = jsonable_encoder(patch)
-    if patch.explanation is None:
-        del body["explanation"]
-    else:  # playbooks for 0.4.0 may read its fields, so it stays
-        body["explanation"] = {"reason": patch.reason, **body["explanation"]}
-    return JSONResponse(body)
 
 
 add_routes(

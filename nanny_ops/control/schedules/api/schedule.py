@@ -17,9 +17,9 @@ from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.http.caller import AsPerson
-from nanny_ops.control.http.older_client import Sent, SentBody
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.http.sent_body import Sent, SentBody
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.patching import options
 from nanny_ops.control.schedules import calendar, own_window, schedule_service
@@ -76,7 +76,10 @@ FEED: dict[int | str, dict[str, Any]] = {
 NO_REPORT = "No run report is sent, because no notification has the rule report; an admin can add one."
 #: These keep their values for every client that leaves them out.
 KEPT_TERMS = frozenset({"halt_on", *careful.SCHEDULE, *careful.SCHEDULE_POLICY, *careful.MAINTENANCE})
-KEPT_OPTIONS = frozenset({"keep_backups", "save_packages"})
+KEPT_OPTIONS = frozenset(
+    {"keep_backups", "save_packages", "run_updaters", "include_held", "ignore_exclusion", "accept_loss"}
+    | {"heartbeat", "guest_ids", "widen", "kernel_trial"}
+)
 Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
 Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]
 
@@ -211,8 +214,7 @@ async def replace_schedule(
 
     `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure`, `recheck_minutes`,
     `max_rollbacks`, `policy.undo_losses`, `policy.auto_downgrade` and `policy.portainer_stacks`, unless
-    ``careful`` is true and adds another safeguard, such as a snapshot or a canary. So does a field that is newer
-    than the client; for a program that names no release, that is each field since 0.5.0, such as `policy.run_updaters`.
+    ``careful`` is true and adds another safeguard, such as a snapshot or a canary.
     """
     if sent is not None:
         stored = await control.database.read(lambda tx: schedule_service.visible(tx, person, schedule_id))
@@ -291,8 +293,8 @@ async def run_schedule(
 
 
 def _with_stored(body: ScheduleDefinition, old: ScheduleRequest, sent: SentBody) -> ScheduleDefinition:
-    """Return a definition with the stored values of what an earlier release could not send."""
-    names = {*sent.unknown_fields(ScheduleRequest), *KEPT_TERMS, *KEPT_OPTIONS}
+    """Return a definition with the stored values of the fields that were not sent."""
+    names = {*KEPT_TERMS, *KEPT_OPTIONS}
     is_same_work = (old.offline, old.maintenance is None) == (body.offline, body.maintenance is None)
     if not is_same_work:  # the terms of one kind of work are refused for another
         names -= {field.name for field in fields(ScheduleRequest)}

@@ -1,18 +1,13 @@
 """Idempotency-Keys: one person's, for one request."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-import msgspec
 import pytest
 
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.patch import PatchRequest
-from nanny_ops.protocol.patch_batch import BatchRequest
-from nanny_ops.protocol.reboot import RebootRequest
-from nanny_ops.protocol.rollout import RolloutRequest
 
 
 @dataclass(frozen=True)
@@ -48,24 +43,15 @@ def test_request_keys_are_scoped_by_team() -> None:
     assert key("team-1", None) == key("team-default", ["patch"]) == of("user-1", "k").name
 
 
-@pytest.mark.parametrize(
-    ("record", "body", "released"),
-    [
-        (PatchRequest, {"agent_id": "a", "mode": "apply"}, "37d8dfeb7d3a15b4"),
-        (RebootRequest, {"agent_id": "a"}, "63c3b538644dce29"),
-        (BatchRequest, {"select": {"all": True}, "order": {"mode": "apply"}}, "3a0ed9b205a6c890"),
-        (
-            RolloutRequest,
-            {"select": {"all": True}, "policy": {"mode": "apply"}, "rings": [{"name": "first"}]},
-            "e3e860ecd9aa0a16",
-        ),
-        (MaintenanceRequest, {"nodes": ["pve1"], "policy": {"mode": "apply"}}, "422a4de138346871"),
-    ],
-)
-def test_a_request_has_the_digest_that_the_last_release_stored(record: type, body: dict, released: str) -> None:
-    """A new field of a request belongs into ``newer_fields.ADDED``."""
+def test_a_new_field_with_its_default_changes_no_digest() -> None:
+    @dataclass(frozen=True)
+    class Extended(Asked):
+        tags: list[str] = field(default_factory=list)
+        force: bool = True
+
     person = Person("user-1", "a@example.com", "a", False, {})
-    assert request_key.read(person, "k", msgspec.convert(body, record)).digest.startswith(released)
+    assert request_key.read(person, "k", Extended("x")) == of("user-1", "k")
+    assert request_key.read(person, "k", Extended("x", force=False)) != of("user-1", "k")
 
 
 def test_an_added_field_counts_once_it_is_used() -> None:

@@ -41,7 +41,7 @@ def test_schedule_names_its_lost_guest_until_the_option_is_unset(sim, fleet):
 
 
 @pytest.mark.parametrize(("select", "ids"), [({"vmids": [111]}, ["guest-110"]), ({"names": ["nginx"]}, [])])
-def test_older_client_keeps_selected_ids_unless_it_changes_the_selection(sim, fleet, select, ids):
+def test_put_keeps_omitted_ids_unless_it_changes_the_selection(sim, fleet, select, ids):
     body = {"name": "two", "time": "sun 02:00", "select": {"vmids": [110, 111]}}
     assert fleet.post("/api/schedules", json=body).is_success
     replace_shop(sim)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.protocol.logic import careful, newer_fields
+from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.patch_report import Caution
 from tests.unit.control.maintenance.site import Nodes
@@ -87,10 +87,6 @@ def test_a_rollout_reboots_only_the_node_that_its_patch_has_left_working(nodes: 
     nodes.run()
     assert nodes.begun() == ["pve2", "pve3"]
     assert nodes.begun("reboot") == ["pve2"]
-
-
-def test_a_client_sends_the_wish_to_go_on_after_a_broken_node() -> None:
-    assert newer_fields.to_create("/api/maintenances", {"halt_on": "outcome"}) == {"halt_on": "outcome"}
 
 
 @pytest.mark.parametrize(

@@ -148,6 +148,21 @@ def test_the_plan_that_is_shown_can_be_approved_at_once(sim: SimulatedFleet) -> 
     assert (after.state, [item.user_id for item in after.approvals]) == ("awaiting_approval", [SECOND.id])
 
 
+def test_approvals_survive_an_upgrade_that_changes_the_digest(
+    sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    survey(sim)
+    with monkeypatch.context() as before_upgrade:
+        before_upgrade.setattr("nanny_ops.control.rollouts.plan.digest_of", lambda _: "a" * 64)
+        key = sim.start(approvers=2)
+        approve(sim, key)
+    shown = sim.database.read_now(lambda tx: rollout_view.plan(tx, SECOND, key, sim.now))
+    assert shown.hash == "a" * 64
+    assert approve(sim, key, SECOND, shown.hash).state == "running"
+    sim.run()
+    assert sim.get(key).outcome == "ok"
+
+
 LOSSES: dict[str, Any] = {
     "disabled": lambda tx, key, now: account.change(tx, account.local(tx), key, UserChange(disabled=True), now),
     "demoted": lambda tx, key, now: account.change(tx, account.local(tx), key, UserChange(role="viewer"), now),

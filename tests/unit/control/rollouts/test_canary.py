@@ -8,7 +8,6 @@ import pytest
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.rollouts import canary
 from nanny_ops.control.rollouts import kind as rollout_kind
-from nanny_ops.control.rollouts.plan import Plan
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.rollout import PlannedTarget
@@ -91,9 +90,3 @@ def test_only_a_failed_canary_halts_the_rollout(site: SimulatedFleet, broken: st
     site.run()
     assert (site.get(key).state, site.begun()[0], len(site.begun())) == (state, "lab", patched)
     assert site.begun("reboot") == ["wiki"] * (state == "completed")
-
-
-def test_a_plan_without_a_canary_keeps_the_hash_that_was_approved() -> None:
-    """The hash is that of the last release; another one would drop stored approvals at the upgrade."""
-    assert Plan(request(rings=[{"percent": 10}]), [], [], []).digest().startswith("fd4cfe34acfe")
-    assert not Plan(request(rings=[{"percent": 10, "canary": True}]), [], [], []).digest().startswith("fd4cfe34acfe")

@@ -9,7 +9,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.logic import careful, newer_fields
+from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.report import WorkReport
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -40,7 +40,7 @@ def test_careful_gives_a_rollout_the_terms_of_the_readme_schedule(fleet: TestCli
 
 
 def test_a_plain_value_beside_careful_is_sent_and_kept(fleet: TestClient) -> None:
-    body = newer_fields.to_create("/api/rollouts", ALL | {"recheck_minutes": 0, "policy": {"undo_losses": False}})
+    body = ALL | {"recheck_minutes": 0, "policy": {"undo_losses": False}}
     request = fleet.post("/api/rollouts", json=body).json()["request"]
     assert request["recheck_minutes"] == 0
     assert request["policy"]["undo_losses"] is False

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.interface.plan import HookScript, Plan
-from nanny_ops.machine.interface.verbs import RollbackJob, ScriptJob
+from nanny_ops.machine.interface.verbs import ScriptJob
 from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import SealedJob, seal
 from nanny_ops.machine.run import run
@@ -48,13 +48,6 @@ def test_a_hook_that_was_swapped_or_is_not_signed_is_found() -> None:
 
 def test_an_order_with_another_plan_has_another_seal() -> None:
     assert seal(order()) != seal(order(HOOK)) != seal(order(replace(HOOK, sha256="0" * 64)))
-
-
-def test_an_order_without_newer_options_has_the_seal_that_0_4_0_gives_it() -> None:
-    patch = replace(order(), vmid=101, script=b"", sha256="")
-    rollback = RollbackJob(job_id="op-2", vmid=101, snapshot="nanny-1", operation_id="op-1", timeout_seconds=1)
-    assert seal(patch) == "a9a53c14dba1e631ca24baee7977e243f276e8d37fdc55f3f976af48fb30711c"
-    assert seal(rollback) == "83601f6614780d965e7e8c034e8484fe004437678e0c67c4c26a27c8a8bc8408"
 
 
 def test_sealed_script_is_readable_but_immutable() -> None:

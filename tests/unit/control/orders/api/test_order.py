@@ -50,7 +50,7 @@ def test_a_key_returns_the_same_order_whatever_its_kind(fleet: TestClient) -> No
 @pytest.mark.parametrize(
     ("wrong", "message"),
     [
-        ({"kind": "reboot", "vmdi": 100}, "vmdi: is not a field of this request."),
+        ({"kind": "reboot", "vmdi": 100}, "vmdi: is not a field of this request. Check the spelling, or upgrade the"),
         ({"kind": "reboot", "timeout_seconds": "x"}, "timeout_seconds: Input should be a valid integer"),
         ({"kind": "nonsense"}, "kind: 'nonsense' is not one of "),
         ({"kind": "rollout"}, "is started by POST /api/rollouts or 'nanny-ops patch GUEST'."),

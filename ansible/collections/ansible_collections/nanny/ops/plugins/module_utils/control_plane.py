@@ -201,7 +201,7 @@ class ControlPlane:
             timeout=self._timeout,
             follow_redirects="none",
             use_proxy=not _is_loopback(self.url),
-            http_agent="nanny.ops/5",  # without the number, the control plane answers as to a collection up to 0.4.0
+            http_agent="nanny.ops",
         )
         content = answer.read(CAP + 1)
         if len(content) > CAP:

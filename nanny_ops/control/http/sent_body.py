@@ -1,4 +1,4 @@
-"""A request that replaces a record keeps those stored fields that its client does not know."""
+"""A request that replaces a record can keep the stored values of the fields that it omits."""
 
 from collections.abc import Collection, Mapping
 from contextlib import suppress
@@ -7,29 +7,14 @@ from typing import Annotated, Any, TypeVar
 
 from fastapi import Depends, Request
 
-from nanny_ops.control.http import user_agent
-from nanny_ops.protocol.logic import newer_fields
-from nanny_ops.protocol.option import Release
-
 T = TypeVar("T")
 
 
 @dataclass(frozen=True)
 class SentBody:
-    """The JSON of a request before it has got its defaults, and the release of its client."""
+    """The JSON of a request before it has got its defaults."""
 
     values: Mapping[str, Any]
-    release: Release
-
-    def unknown_fields(self, record: Any) -> frozenset[str]:
-        """Return the names of the newer fields that the client leaves out only because it does not know them.
-
-        A client that sends every original field of a ``record`` sends all that it knows, whatever its release.
-        """
-        original = {field.name for field in fields(record)}.difference(newer_fields.DEFAULTS)
-        if original <= self.values.keys():
-            return frozenset(newer_fields.DEFAULTS)
-        return newer_fields.added_after(self.release)
 
     def keep(self, new: T, stored: object, names: Collection[str]) -> T:
         """Return a record with the stored values of those named fields, at any depth, that were not sent."""
@@ -42,7 +27,7 @@ async def _read(request: Request) -> SentBody | None:
     with suppress(ValueError, RecursionError):
         values = await request.json()
         if isinstance(values, dict):
-            return SentBody(values, user_agent.release_of(request))
+            return SentBody(values)
     return None
 
 
