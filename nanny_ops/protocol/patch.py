@@ -55,6 +55,9 @@ class PatchTerms(PatchOptions):
     expires_at: Annotated[str, MaxLen(64)] = ""
     #: Patch a guest although an admin has excluded it. Of a selection, that is only done for those in ``vmids``.
     ignore_exclusion: bool = False
+    #: Let NannyAgent patch without the snapshot and the health check, which it lacks, instead of refusing its targets.
+    #: The control plane sets this unless the request names ``protect`` or ``probes``.
+    optional_safeguards: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,6 +1,6 @@
 """Options of patch orders: upgrade options, protection, hooks and probes.
 
-With the defaults only the patch script runs.
+With the defaults of these records only the patch script runs. The control plane adds the safeguards to a request.
 """
 
 from dataclasses import dataclass, field, fields
@@ -26,6 +26,8 @@ Word = Annotated[str, MaxLen(255)]
 Argument = Annotated[str, MaxLen(4096)]
 Arguments = Annotated[list[Argument], MaxLen(64)]
 
+#: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
+ANY_STORAGE = "@auto"
 #: Default time in seconds that a script waits for the package manager's lock.
 DEFAULT_LOCK_TIMEOUT = 300
 #: Default time limit of a hook and maximum time limit of a step, in seconds.

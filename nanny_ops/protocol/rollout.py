@@ -138,7 +138,8 @@ class RolloutTerms:
 
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
-        usual, parts = asdict(PatchTerms(mode=self.policy.mode)), [self.policy.mode, f"reboot {self.reboot}"]
+        usual = asdict(PatchTerms(mode=self.policy.mode, optional_safeguards=self.policy.optional_safeguards))
+        parts = [self.policy.mode, f"reboot {self.reboot}"]
         for name, value in asdict(self.policy).items():
             if value != usual[name] and (name not in DECLARED or DECLARED[name].matters(vars(self.policy))):
                 parts.append(name.replace("_", " ") + ("" if value is True else f" {_describe(value)}"))
@@ -167,15 +168,24 @@ class RolloutRequest(RolloutTerms):
     #: Start only if the plan still has this hash, of which 12 digits are enough.
     plan_hash: Annotated[str, MaxLen(64)] = ""
     team_id: Annotated[str, MaxLen(64)] = ""
-    #: Whether it only carries the patch of targets that somebody has named. Texts then speak of no rollout, and only a
-    #: failure is mailed.
+    #: Whether it only carries the patch of targets that somebody has named. Texts then speak of no rollout, only a
+    #: failure is mailed, and it ends where another would halt.
     by_hand: bool = False
     #: With ``by_hand``: what an earlier patch has broken on its targets needs no repair, so schedules patch them again.
     accept_loss: bool = False
-    #: Fill in what is left out, also ``policy``, with the defaults of a new schedule: a canary, a snapshot or backup,
-    #: a health check and a rollback. Such a rollout ends where another would halt or pause by itself. Without
-    #: ``window``, ``until`` and ``approvers`` it has four hours, plus its bake times.
+    #: Short for the mode ``apply`` and ``reboot: if-required``. Such a rollout ends where another would halt or pause
+    #: by itself. Without ``window``, ``until``, ``approvers`` and ``by_hand`` it has four hours, plus its bake times.
     careful: bool = False
+
+    @property
+    def ends_itself(self) -> bool:
+        """Return whether it ends where another rollout would halt or pause, since nobody would resume it."""
+        return self.careful or self.by_hand
+
+    @property
+    def stands_in_for_schedule(self) -> bool:
+        """Return whether cron or a playbook may have started it, so that it needs a time limit."""
+        return self.careful and not self.by_hand
 
 
 @dataclass(frozen=True, kw_only=True)

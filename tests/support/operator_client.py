@@ -10,6 +10,7 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.tables import core as core_tables
 from nanny_ops.protocol.text.clock import EPOCH
+from tests.support.bare import BARE
 from tests.support.form_fields import confirmed
 
 Command = Callable[..., str]
@@ -51,4 +52,4 @@ def sign_in_as(fleet: TestClient, role: str, team: str = team_store.DEFAULT) -> 
 
 def place_patch(fleet: TestClient, mode: str = "dry-run") -> str:
     """Order a patch of web1 and return its id."""
-    return fleet.post("/api/patches", json={"agent_id": "a1", "vmid": 100, "mode": mode}).json()["id"]
+    return fleet.post("/api/patches", json={"agent_id": "a1", "vmid": 100, "mode": mode} | BARE).json()["id"]

@@ -36,12 +36,13 @@ class PatchGate:
     @classmethod
     def for_rollout(cls, fleet: Availability, terms: RolloutTerms) -> Self:
         """Return the gate for the targets of a rollout."""
-        return cls(fleet, "careful" if terms.continues else "rollout", terms.min_age_hours)
+        is_named = isinstance(terms, RolloutRequest) and terms.by_hand
+        return cls(fleet, "unattended" if terms.continues and not is_named else "named", terms.min_age_hours)
 
     @classmethod
     def for_orders(cls, tx: Tx, team_id: str, now: datetime) -> Self:
         """Return the gate for orders without a parent."""
-        return cls(Availability(tx, team_id, service_tags(tx, team_id), now, counting="unchecked"), "order")
+        return cls(Availability(tx, team_id, service_tags(tx, team_id), now, counting="unchecked"), "single")
 
     def obstacle(self, machine: Candidate, step: str, *, is_of_search: bool = False) -> Obstacle | None:
         """Return why the present state of the fleet keeps a target's patch or reboot from beginning."""

@@ -64,15 +64,15 @@ class Answer(Enum):
 class Row(NamedTuple):
     """The answer for each way of starting a patch."""
 
-    #: A rollout that goes on after failures by itself, as that of a careful schedule does.
-    careful: Answer
-    #: Any other rollout, which includes ``patch GUEST`` and the patches of the assistant.
-    rollout: Answer
-    #: An order without a parent: single, of a batch, an investigation or an offline schedule, or a release upgrade.
-    order: Answer
+    #: A run that nobody watches, such as that of a schedule.
+    unattended: Answer
+    #: Guests that a person has named, or a run that waits for a person after each failure.
+    named: Answer
+    #: An order without a parent: of the API, an investigation or an offline schedule, or a release upgrade.
+    single: Answer
 
 
-Way = Literal["careful", "rollout", "order"]
+Way = Literal["unattended", "named", "single"]
 GO, WARN, WAIT, WAIT_BRIEFLY, LEAVE_OUT = Answer.GO, Answer.WARN, Answer.WAIT, Answer.WAIT_BRIEFLY, Answer.LEAVE_OUT
 
 #: An order waits only for work that is under way, which in turn waits for no such order; so nothing can deadlock.
@@ -90,7 +90,7 @@ TABLE: dict[Rule, Row] = {
     Rule.NEEDS_REPAIR: Row(LEAVE_OUT, WARN, WARN),
     Rule.PARTNER_NEEDS_REPAIR: Row(LEAVE_OUT, WARN, WARN),
     Rule.PARTNER_JUST_BROKE: Row(LEAVE_OUT, LEAVE_OUT, LEAVE_OUT),
-    # A careful schedule has a window and a minimum age of its own.
+    # An unattended run has a window and a minimum age of its own.
     Rule.BLACKOUT: Row(GO, WARN, WARN),
     Rule.MINIMUM_AGE: Row(GO, WARN, WARN),
     # One HA group often has all guests of a cluster, and a batch of them would expire before its end.

@@ -19,6 +19,7 @@ from nanny_ops.control.orders.parent import ParentKind
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import safeguards
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.maintenance import (
     MAX_NODES,
@@ -48,6 +49,10 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
     noun = "maintenance"
     request, response = MaintenanceRequest, Maintenance
     placed_by = "POST /api/maintenances or 'nanny-ops node patch run'"
+
+    def with_safeguards(self, given: Any) -> Any:
+        """Add the health check and the other defaults of a node's patch."""
+        return safeguards.maintenance(given) if isinstance(given, dict) else given
 
     def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Handle the result of the current step and order the next one."""

@@ -99,6 +99,10 @@ class OrderKind(Generic[Request, Result, Response]):
         """Return what lists call an order; empty for the name of its target."""
         return order.spec.name
 
+    def with_safeguards(self, given: Any) -> Any:
+        """Return the JSON of a request, not yet validated, with the defaults of the fields that it leaves out."""
+        return given
+
     def apply_settings(self, request: Request, settings: Settings) -> Request:
         """Return a request with unset fields filled in from the control plane's settings."""
         del settings

@@ -43,6 +43,7 @@ from nanny_ops.control.patching import (
     preview,
     recovered_spec,
     repair_wait,
+    safeguards,
     scheduled_scan,
     script_support,
     served_storages,
@@ -115,6 +116,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             detail |= {"downgrade": downgrade.packages}
         return action, detail
 
+    def with_safeguards(self, given: Any) -> Any:
+        """Add the snapshot, the health check and the other defaults of a patch."""
+        return safeguards.patch(given) if isinstance(given, dict) else given
+
     def apply_settings(self, request: PatchRequest, settings: Settings) -> PatchRequest:
         """Return a request with the configured number and age of snapshots to keep, unless it sets them."""
         return options.with_defaults(request, settings)
@@ -126,6 +131,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if not (request.script_id or request.as_shown):  # first, since any other refusal would ask for attention
             _refuse_left_alone(tx, person, agent, target, request.mode)
         options.check(tx, request, target.name, agent.team_id)
+        left_out = safeguards.left_out(request, agent)
+        request = safeguards.without(request) if left_out else request
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
         held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
@@ -154,6 +161,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             options.require_one_argument(stored)
         is_upgrade = isinstance(request, patch_upgrade.UpgradePatch)
         _require_allowed(tx, agent, target, spec, None if is_upgrade else script, now)
+        stored |= {"warnings": left_out} if left_out else {}
         return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
 
     def to_record(self, order: StoredOrder) -> PatchRecord:

@@ -17,7 +17,7 @@ from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import KEY_LENGTH
-from nanny_ops.control.patching import options
+from nanny_ops.control.patching import options, safeguards
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.rollouts import action as rollout_action
@@ -26,7 +26,6 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import metrics as schedule_metrics
 from nanny_ops.control.state import Control, State
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.rollout import (
     MAX_RINGS,
     SETTLED_STATES,
@@ -65,8 +64,8 @@ REPEATED = {"description": "The rollout that the same Idempotency-Key created be
 class RolloutOrder(RolloutRequest):
     """A rollout as an operator orders it; unknown fields are refused, since a misspelt one may drop a safeguard.
 
-    ``careful`` fills in what is left out, also ``policy``, so that the rollout has a canary, a snapshot, a health
-    check and a rollback.
+    A rollout that installs gets the default safeguards for the fields that it leaves out: a canary, a snapshot or
+    backup, service restarts, a health check and a rollback. With ``careful`` it needs no ``policy``.
     """
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
@@ -76,10 +75,7 @@ class RolloutOrder(RolloutRequest):
     @model_validator(mode="before")
     @classmethod
     def _fill_in(cls, given: Any) -> Any:
-        """Add the careful defaults here, where it is still known which fields were left out."""
-        if isinstance(given, dict) and given.get("careful") and isinstance(given.get("policy", {}), dict):
-            return careful.rollout(given)
-        return given
+        return safeguards.rollout(given) if isinstance(given, dict) else given
 
 
 Ordered = Annotated[RolloutOrder, Body(openapi_examples=EXAMPLES)]

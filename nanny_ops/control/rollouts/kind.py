@@ -80,7 +80,7 @@ def preview(
     """Return the plan of a request, for a window from ``start`` to ``end`` if given. Raises as :func:`prepare`."""
     prepared = prepare(tx, person, replace(request, plan_hash=""), now, start=start)
     shown = rollout_plan.to_response(tx, prepared.progress, prepared.plan, now)
-    if request.careful:
+    if request.stands_in_for_schedule:
         end = prepared.progress.until
     if end is None:
         return shown
@@ -182,7 +182,7 @@ def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
 
 def _own_limit(request: RolloutRequest, now: datetime) -> datetime | None:
     """Return the end of a careful rollout that starts at once: a long backup must not move its patches into the day."""
-    if not request.careful or request.window or request.approvers:
+    if not request.stands_in_for_schedule or request.window or request.approvers:
         return None
     return now + timedelta(seconds=NIGHT_SECONDS + sum(ring.bake_seconds for ring in request.rings))
 

@@ -15,7 +15,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import cve, options
+from nanny_ops.control.patching import cve, options, safeguards
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.rollouts import canary, missed, rings_after_failure, version_forecast, window
 from nanny_ops.control.rollouts import order as rollout_order
@@ -210,7 +210,9 @@ def _in_rings(
 
     own = own_machine.places(tx, team_id, targets) if request.policy.mode == "apply" else ()
     divide = partial(rollout_ring.divide, strict=strict, own=own, canaries=canaries)
-    if request.continues:
+    if request.by_hand and len(targets) == 1 and request.rings and request.rings[0].canary:
+        rings = divide([safeguards.WHOLE], targets)
+    elif request.continues:
         doubted = {place for place, (_, planned) in by_place.items() if planned.doubt}
         # The check that may show a repair has to precede the turn of the target's partners.
         ordered = sorted(targets, key=lambda target: not by_place[target.place][1].needs_repair)

@@ -41,7 +41,7 @@ def is_unattended(run: Run) -> bool:
 
 
 def _has_window(run: Run) -> bool:
-    return bool(run.progress.schedule_id or run.progress.window_id or run.request.careful)
+    return bool(run.progress.schedule_id or run.progress.window_id or run.request.stands_in_for_schedule)
 
 
 def pause_after(run: Run, attempt: int) -> timedelta:

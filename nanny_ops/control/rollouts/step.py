@@ -178,7 +178,7 @@ def _will_exceed_budget(run: Run, failed: int) -> bool:
 
 
 def _halt_if_failed(run: Run) -> bool:
-    """Halt the rollout if its ring has failed, or let a careful one end; return whether it has."""
+    """Halt the rollout if its ring has failed, or let it end; return whether it has."""
     counts = run.budget_counts()
     reason = rollout_ring.failure_reason(run.ring, counts, is_last=not _must_prove(run, counts))
     reason = reason or _untested_reason(run, counts["failed"])
@@ -187,7 +187,7 @@ def _halt_if_failed(run: Run) -> bool:
     causes = run.failures() or rollout_store.in_state(run.tx, run.progress, "missed")
     if causes:
         reason += f" {causes[-1].name}: {_cause(causes[-1])}"
-    if run.request.careful:
+    if run.request.ends_itself:
         run.enter("aborting", reason, code="ending")
     else:
         run.enter("halted", reason + run.remarks(), "halted", code="failures")
@@ -330,7 +330,7 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
         return min(max(following.start, run.now + timedelta(milliseconds=1)), run.now + longest)
     if window.is_paused(run.tx, run.progress, run.now):
         run.enter("waiting", "The schedule is paused.", "waiting")
-    elif run.request.careful:
+    elif run.request.ends_itself:
         if not busy:
             run.enter("aborting", "No remaining target is expected to finish in time.", code="ending")
     elif run.progress.until is None:
@@ -445,7 +445,7 @@ def _hold(run: Run) -> datetime | None:
 
 
 def _end_early(run: Run) -> datetime | None:
-    """End a careful rollout that cannot go on, once its recheck is over; nobody is there to resume it."""
+    """End a rollout that cannot go on, once its recheck is over; nobody is there to resume it."""
     if recheck.collect(run):
         return run.now + AGAIN
     rollout_target.give_up_broken(run, run.order.reason)

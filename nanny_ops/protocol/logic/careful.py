@@ -10,10 +10,8 @@ from copy import deepcopy
 from dataclasses import asdict
 from typing import Any
 
-from nanny_ops.protocol.patch_order import DECLARED
+from nanny_ops.protocol.patch_order import ANY_STORAGE, DECLARED
 
-#: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
-ANY_STORAGE = "@auto"
 #: Said before anything else about an order that installs and asks for no protection.
 NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
 #: The answer to ``careful`` in a request, or a part of one, that cannot give all of it.

@@ -112,7 +112,7 @@ def settings(schedule: ScheduleRequest) -> dict[str, str]:
         "node maintenance": _maintenance(schedule.maintenance),
         "offline": "agents run it without the control plane" if schedule.offline else "",
         **_others(asdict(schedule), asdict(ScheduleRequest(name="", window="", policy=policy))),
-        **_others(asdict(policy), asdict(PatchTerms(mode=policy.mode))),
+        **_others(asdict(policy), asdict(PatchTerms(mode=policy.mode, optional_safeguards=policy.optional_safeguards))),
     }
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, make_dataclass
 from typing import Annotated, Any, Literal, Union
 
 from fastapi import APIRouter, Body, Depends, Header, Query, Response
-from pydantic import BeforeValidator, Discriminator
+from pydantic import BeforeValidator, Discriminator, model_validator
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.chat import threads
@@ -168,15 +168,21 @@ def add_routes(routes: APIRouter, kind: AnyKind, **documented: Route) -> None:
 
 
 def strict(request: type[Any], name: str = "", **fields: Any) -> type[Any]:
-    """Return a request's record that refuses unknown fields, with another name and further fields where given.
+    """Return a request's record that refuses unknown fields and gets the safeguards of its kind of order.
 
-    A misspelt field must not be ignored: without its guest an order would be for the host.
+    A misspelt field must not be ignored: without its guest an order would be for the host. The record gets another
+    ``name`` and further ``fields`` where given.
     """
+    kind = next((name for name in order_kind.NAMES if order_kind.find(name).request is request), None)
+    namespace = {"__doc__": request.__doc__, "__module__": __name__, "__pydantic_config__": {"extra": "forbid"}}
+    if kind is not None:
+        fill_in = order_kind.find(kind).with_safeguards
+        namespace["_fill_in"] = model_validator(mode="before")(staticmethod(lambda given: fill_in(given)))
     return make_dataclass(
         name or request.__name__,
         list(fields.items()),
         bases=(request,),
-        namespace={"__doc__": request.__doc__, "__module__": __name__, "__pydantic_config__": {"extra": "forbid"}},
+        namespace=namespace,
         frozen=True,
         kw_only=True,
     )

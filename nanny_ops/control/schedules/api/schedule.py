@@ -21,7 +21,7 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.sent_body import Sent, SentBody
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.control.patching import options
+from nanny_ops.control.patching import options, safeguards
 from nanny_ops.control.schedules import calendar, own_window, schedule_service
 from nanny_ops.control.schedules import changes as schedule_changes
 from nanny_ops.control.schedules import preview as schedule_preview
@@ -89,8 +89,10 @@ class ScheduleDefinition(ScheduleRequest):
     """A schedule; unknown fields are refused, since a misspelt exclusion would patch too much.
 
     It has a ``window``, or a ``time`` such as ``sat 02:00`` and with that a window of its own: by default of four
-    hours, in the time zone of the nodes. ``careful`` fills in what is left out, also ``policy``, so that the schedule
-    has a canary, a snapshot, a health check and a rollback. With a ``time`` it is true unless given.
+    hours, in the time zone of the nodes. A schedule that installs gets the default safeguards for the fields that it
+    leaves out: a canary, a snapshot or backup, service restarts, a health check and a rollback. ``careful`` is short
+    for the mode ``apply``, ``reboot: if-required``, and all guests unless there is a ``select``. It is implied by a
+    ``time``, and where no mode is given.
     """
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
@@ -105,11 +107,7 @@ class ScheduleDefinition(ScheduleRequest):
     @model_validator(mode="before")
     @classmethod
     def _fill_in(cls, given: Any) -> Any:
-        """Add the careful defaults here, where it is still known which fields were left out."""
-        if not isinstance(given, dict) or not isinstance(given.get("policy", {}), dict):
-            return given
-        wanted = given.get("time") if given.get("careful") is None else given["careful"]
-        return careful.schedule(given) if wanted else careful.plain_schedule(given)
+        return safeguards.schedule(given) if isinstance(given, dict) else given
 
 
 class Checked(NamedTuple):

@@ -151,7 +151,7 @@ def test_a_busy_guest_that_has_gone_holds_up_no_name_server(site: Site) -> None:
 def test_an_agent_patches_its_own_node_offline_only_if_that_is_alone(site: Site) -> None:
     def may_begin(name: str, scope: str, *, installs: bool = True) -> bool:
         return about(
-            site, name, lambda fleet, one: PatchGate(fleet, "rollout").may_begin_unasked(one, installs=installs), scope
+            site, name, lambda fleet, one: PatchGate(fleet, "named").may_begin_unasked(one, installs=installs), scope
         )
 
     site.add_cluster("far", ["far1"], {})

@@ -25,9 +25,9 @@ pytestmark = pytest.mark.safeguard
 #: Seconds for which other work lasts; a patch that does not wait begins sooner.
 BUSY = 90
 WAYS = {
-    "careful": [Site.by_careful_schedule],
-    "rollout": [Site.by_rollout, Site.by_name, Site.by_assistant, Site.by_offline_schedule],
-    "order": [Site.by_batch, Site.by_order, Site.by_investigation],
+    "unattended": [Site.by_careful_schedule],
+    "named": [Site.by_rollout, Site.by_name, Site.by_assistant, Site.by_offline_schedule],
+    "single": [Site.by_batch, Site.by_order, Site.by_investigation],
     "upgrade": [Site.by_release_upgrade],
 }
 
