@@ -25,8 +25,8 @@ FILE = ROOT / "docs" / "reference" / "commands.md"
 HEAD = """# Commands and options
 
 `./run docs` generates this page from the programs. `--help` shows only the common options of a command. If a command
-has more, `--help-all` shows them, except for the [alternative forms](cli.md#one-way-for-each-job) that only this page
-lists. See also [signing in and output formats](cli.md), and [exit codes](cli.md#nanny-ops).
+has more, `--help-all` shows them.
+See also [signing in and output formats](cli.md), and [exit codes](cli.md#nanny-ops).
 
 `--json`, `--wide` and `--limit` work in every list and are left out of these tables.
 """

@@ -16,7 +16,7 @@ BLOCK = re.compile(r"^```\w*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 #: Options of every command, which the reference names once.
 COMMON = {"--help", "--help-all", "--json", "--wide", "--limit", "--team", "--ca-file", "--install-completion"}
 #: The nouns whose verb may be left out.
-VERBS = {"patch": "now", "reboot": "now", "node patch": "run", "updates": "list"}
+VERBS = {"patch": "now", "node patch": "run", "updates": "list"}
 COMMANDS = {
     part.partition("\n")[0]: set(OPTION.findall(part.partition("\n## ")[0]))
     for part in REFERENCE.read_text().split("\n### ")[1:]

@@ -56,7 +56,7 @@ def _task_pages() -> Iterator[tuple[str, str]]:
 def test_no_second_way_is_taught(texts: Callable[[], Iterator[tuple[str, str]]]) -> None:
     checked = [(where, text) for where, text in texts() if not where.startswith(EXEMPT)]
     found = [f"{where}: {way}" for where, text in checked for way in SECOND_WAYS.findall(text)]
-    assert not found, "\n".join(["see 'One way for each job' in docs/reference/cli.md:", *found])
+    assert not found, "\n".join(found)
 
 
 @pytest.mark.parametrize("path", reference_only.COMMANDS)
@@ -72,7 +72,7 @@ def test_a_second_way_exists_but_its_group_does_not_list_it(path: str) -> None:
 @pytest.mark.parametrize(
     ("text", "count"),
     [
-        ("Type 'nanny-ops reboot run --vmid 101'.", 2),
+        ("Type 'nanny-ops task run --vmid 101'.", 2),
         ("`schedule add web sat 02:00 --name web1`, with NANNY_OPS_URL", 2),
         ("The last patch run; `nanny-ops token add --name ci`; `nanny-ops patch 101 --dry-run`.", 0),
     ],

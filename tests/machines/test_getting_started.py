@@ -213,7 +213,7 @@ def scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site: Site
         lambda: reports_in(site.mailbox),
         "the mail with the report",
         seconds=NIGHT,
-        log=lambda: site.inside("nanny-ops", "order", "list"),
+        log=lambda: site.inside("nanny-ops", "task", "history"),
     )
     kept = site.testbed.home / "report.eml"
     kept.write_bytes(report.as_bytes())

@@ -31,7 +31,6 @@ KEPT = {
     "user list": ("id", "email", "is_admin"),
     "agent list": ("agent_id", "hostname"),
     "patch list --mode apply": ("id", "status", "outcome"),
-    "exception list": ("id", "reason"),
     "token list": ("id", "name"),
 }
 #: The releases that had no installer.
@@ -106,6 +105,9 @@ def data_of(plane: Shell, node: Shell) -> dict[str, Any]:
     data: dict[str, Any] = {
         listing: [[row[field] for field in fields] for row in plane.ask(listing)] for listing, fields in KEPT.items()
     }
+    # The oldest releases call a hold an exception.
+    noun = "hold" if plane("nanny-ops hold --help >/dev/null 2>&1 && echo yes || true").strip() else "exception"
+    data["holds"] = [[row["id"], row["reason"]] for row in plane.ask(f"{noun} list")]
     data["output"] = plane(f"nanny-ops patch log {data['patch list --mode apply'][0][0]}")
     data["settings"] = plane("cd /etc/nanny-ops; cat control.toml tls/ca.pem tls/cert.pem")
     data["policy"] = node("cat /etc/nanny-ops/policy.toml")

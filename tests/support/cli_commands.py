@@ -18,7 +18,7 @@ _OTHER = """
     abort accept accept-key add approve archive ask backup bundle cancel change check confirm continue deny disable down
     downgrade enable end-left-behind endorse exclude halt import include
     investigate join key keygen leave login logout make mcp move mute now
-    password pause prune recovery-codes refresh release remove rename reopen reset restore resume retire retry
+    password pause prune reboot recovery-codes refresh release remove rename reopen reset restore resume retire retry
     revoke rollback run serve sign skip skip-ring start test undo unmute up update upgrade
 """
 READING, OTHER = _READING.split(), _OTHER.split()
@@ -37,7 +37,7 @@ ARGUMENTS = {
     "user": "--email viewer@example.com",
 }
 #: The nouns of which the demo has nothing. Their commands get a name that does not exist, and must say so.
-ABSENT = ("node patch", "task", "playbook", "play", "agent-update", "release")
+ABSENT = ("node patch", "task", "playbook", "play", "release")
 
 
 def every() -> dict[str, Any]:

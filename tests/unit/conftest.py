@@ -11,6 +11,7 @@ import pytest
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
+from nanny_ops.cli.operator.fleet import task
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.client import Client
 from nanny_ops.control.db import database
@@ -46,7 +47,7 @@ def tmp_path(scratch: str) -> Iterator[Path]:
 
 @pytest.fixture
 def order_command(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> Command:
-    """Return what runs ``nanny-ops order`` against the app and returns what it prints."""
+    """Return what runs ``nanny-ops task`` against the app and returns what it prints."""
 
     def answer(request: httpx.Request) -> httpx.Response:
         path, headers = (
@@ -57,10 +58,11 @@ def order_command(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> Command
         return httpx.Response(found.status_code, headers=dict(found.headers), content=found.content)
 
     transport = httpx.MockTransport(answer)
-    monkeypatch.setattr(order, "connect", lambda: Client("http://127.0.0.1", transport=transport))
+    for module in (order, task):
+        monkeypatch.setattr(module, "connect", lambda: Client("http://127.0.0.1", transport=transport))
 
     def run(*words: str) -> str:
-        result = CliRunner().invoke(order.app, words)
+        result = CliRunner().invoke(task.app, words)
         assert result.exit_code == 0, (result.output, result.exception)
         return result.output
 

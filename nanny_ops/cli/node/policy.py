@@ -52,14 +52,12 @@ def add_question(command: argparse.ArgumentParser) -> None:
     )
     command.add_argument(
         "--task",
-        "--order",
         dest="operation",
         metavar="KIND",
         choices=OPERATIONS,
         default=PATCH,
         help="Kind of task; patch by default.",
     )
-    command.add_argument("--operation", choices=OPERATIONS, help=argparse.SUPPRESS)  # its former name
     command.add_argument(
         "--mode", choices=("dry-run", "apply"), default="apply", help="Mode of a patch; apply by default."
     )

@@ -59,9 +59,8 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
             "nanny_ops.cli.operator.patching.release_upgrade",
             "Check readiness for the next release, and upgrade Debian guests.",
         ),
-        "order": ("nanny_ops.cli.operator.patching.order", "Former name of 'task'; 'order list' is 'task history'."),
         "hold": ("nanny_ops.cli.operator.patching.hold", "Hold packages at their installed version."),
-        "reboot": ("nanny_ops.cli.operator.patching.reboot", "Reboot hosts and guests."),
+        "reboot": ("nanny_ops.cli.operator.patching.reboot", "Reboot a guest or host."),
         "snapshot": ("nanny_ops.cli.operator.fleet.snapshot", "Snapshots and backups taken by nanny-ops."),
         "script": ("nanny_ops.cli.operator.scripts.script", "Patch scripts."),
         "signing-key": ("nanny_ops.cli.operator.scripts.signing_key", "Keys that sign scripts."),
@@ -90,7 +89,6 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
     "Agents": {
         "join": ("nanny_ops.cli.operator.accounts.join", "Print the command that joins a node."),
         "agent": ("nanny_ops.cli.operator.agents.agent", "Approve, list, update and revoke agents."),
-        "agent-update": ("nanny_ops.cli.operator.agents.update", "Updates of agents."),
         "release": ("nanny_ops.cli.operator.agents.release", "Releases of the agent."),
         "enrollment-token": ("nanny_ops.cli.operator.accounts.token:fleet", "Tokens that enroll machines."),
     },
@@ -138,8 +136,6 @@ EVERYDAY: dict[str, dict[str, str]] = {
         "login": "Sign in to a control plane.",
     },
 }
-#: Command names of earlier releases; they work, and no help shows them.
-ALIASES = {"exception": "hold", "pending": "updates", "upkeep": "updates", "update": "agent-update"}
 INSTALL, SHOW = "--install-completion", "--show-completion"
 #: Options that the help explains, with their metavariables; the names of the others are self-explanatory.
 MAIN = {"--team": " NAME", "--ca-file": " FILE"}
@@ -162,7 +158,6 @@ class Nouns(NounGroup):
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Load a noun's module. Raises SettingsError where a needed library is not installed."""
-        cmd_name = ALIASES.get(cmd_name, cmd_name)
         if cmd_name not in NOUNS and ctx.resilient_parsing:  # completion, which then offers nothing
             raise SettingsError(f"No such command '{cmd_name}'.")
         if cmd_name not in NOUNS:
@@ -188,7 +183,7 @@ class Nouns(NounGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Return the command that a line begins with, or fail with a hint."""
-        if args[0] not in {*NOUNS, *ALIASES} and not ctx.resilient_parsing:
+        if args[0] not in NOUNS and not ctx.resilient_parsing:
             ctx.fail(f"No such command '{typed_line.shown(args[0])}'. {command_hint.for_noun(ctx, args)}")
         return super().resolve_command(ctx, args)
 

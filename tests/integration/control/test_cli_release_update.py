@@ -5,7 +5,7 @@ import uuid
 
 from nanny_ops.cli.operator.agents import agent as agents
 from nanny_ops.cli.operator.agents import release
-from nanny_ops.cli.operator.agents import update as updates
+from nanny_ops.cli.operator.fleet import task
 from nanny_ops.errors import SettingsError
 from tests.fakes.release import archive
 from tests.integration.control.test_cli_signing_key import call
@@ -24,9 +24,11 @@ def test_a_release_is_added_ordered_and_cancelled(server, operator, enrol, tmp_p
     assert json.loads(run(release, "show", release_id[:-2], "--json"))["size"] == file.stat().st_size
 
     order = run(agents, "update", agent_id, "--release", release_id)
-    assert [row["id"] for row in json.loads(run(updates, "list", "--agent", agent_id, "--json"))] == [order]
-    assert version in run(updates, "show", order)
-    assert run(updates, "cancel", order) == f"{order} is cancelled."
+    assert [
+        row["id"] for row in json.loads(run(task, "history", "--kind", "update", "--agent", agent_id, "--json"))
+    ] == [order]
+    assert version in run(task, "show", order)
+    assert run(task, "cancel", order) == f"{order} is cancelled."
 
 
 def test_a_missing_archive_is_named(server, operator, tmp_path):

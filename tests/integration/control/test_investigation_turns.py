@@ -169,8 +169,8 @@ def test_from_question_to_reboot_on_the_command_line(
     assert "Describe the problem" in run("investigate", agent.id, " ", code=1)
     assert "no guest or host" in run("investigate", "999", "slow", code=1)
     cancelled = run("investigate", agent.id, "slow").strip()
-    assert "is cancelled" in run("investigation", "cancel", cancelled)
-    assert "Cancelled by" in run("investigation", "watch", cancelled, code=1)
+    assert "is cancelled" in run("task", "cancel", cancelled)
+    assert "Cancelled by" in run("task", "watch", cancelled, code=1)
     model.replies = [resolution(actions=[{"action": "reboot"}])]
     with investigating(agent):
         output = run("investigate", agent.id, "Uploads are failing", "--watch")

@@ -194,7 +194,7 @@ def test_cli_creates_lists_and_revokes_tokens(server: Server, operator: httpx.Cl
     token = operator.headers["Authorization"].removeprefix("Bearer ")
     runner, env = CliRunner(), {"NANNY_URL": server.url, "NANNY_TOKEN": token}
     for app, words in (
-        (token_commands.fleet, ["--uses", "3", "--hours", "2", "--from", "192.0.2.0/24", "--tag", "rack4"]),
+        (token_commands.fleet, ["--uses", "3", "--expires-in", "2h", "--from", "192.0.2.0/24", "--tag", "rack4"]),
         (token_commands.own, ["--scope", "read", "--scope", "patch"]),
         (token_commands.own, ["--agent", hostname, "--days", "2"]),
     ):

@@ -41,9 +41,7 @@ TOKEN_COLUMNS: dict[str, Column] = {
     "kind": Extra("kind"),
 }
 Name = Annotated[str, typer.Option("--name", help="A name, shown in lists.")]
-Lifetime = Annotated[
-    int, duration("Time until it expires.", "--expires-in", "--days", plain="d", low=60, high=366 * DAY)
-]
+Lifetime = Annotated[int, duration("Time until it expires.", "--days", plain="d", low=60, high=366 * DAY)]
 Team = Annotated[str, typer.Option("--team", help="Its team, by name or id; required if you are in several.")]
 
 
@@ -52,7 +50,7 @@ def add_enrollment(
     name: Name,
     uses: Annotated[int, typer.Option("--uses", min=1, max=100_000, help="Machines that may enroll with it.")] = 1,
     lifetime: Annotated[
-        int, duration("Time until it expires.", "--expires-in", "--hours", plain="h", low=60, high=366 * DAY)
+        int, duration("Time until it expires.", "--expires-in", plain="h", low=60, high=366 * DAY)
     ] = DAY,
     address: Annotated[list[str] | None, typer.Option("--from", help="Network it may be used from.")] = None,
     tag: Annotated[list[str] | None, typer.Option("--tag", help="Tag for the machines.")] = None,
@@ -85,7 +83,7 @@ def add(
     scope: Annotated[list[str] | None, choice(get_args(Scope), "Permission (repeatable)", "--scope")] = None,
     agent: Annotated[str, typer.Option("--agent", help="Create a token for this agent instead.")] = "",
     lifetime: Lifetime = 90 * DAY,
-    minutes: Annotated[int, duration("Instead of --expires-in.", "--minutes", unit="m")] = 0,
+    minutes: Annotated[int, duration("Instead of --days.", "--minutes", unit="m")] = 0,
     person: Annotated[str, typer.Option("--as", help="E-mail of its owner; writes to the local database.")] = "",
     team: Team = "",
     as_json: AsJson = False,

@@ -36,7 +36,7 @@ OMITTED_FIELDS = frozenset({"agent_id", "operation_id", "batch_id", "target", "f
 def list_events(
     kind: Annotated[str, typer.Option(help="Only this kind (guest.started) or group (guest, node, quorum).")] = "",
     about: Annotated[
-        str, typer.Option("--about", "--guest", help="Only about this guest or node, or an object such as lxc/101.")
+        str, typer.Option("--guest", help="Only about this guest; also takes a node, or an object such as lxc/101.")
     ] = "",
     as_json: AsJson = False,
     limit: Limit = 50,

@@ -23,11 +23,9 @@ def exclude(
     names: Guests,
     reason: Annotated[str, typer.Option(help="Reason, shown with the guest.")] = "",
     until: Annotated[
-        str, typer.Option("--until", "--expires-at", metavar="DATE", help="End date, such as 2027-01-07 (00:00 UTC).")
+        str, typer.Option("--until", metavar="DATE", help="End date, such as 2027-01-07 (00:00 UTC).")
     ] = "",
-    lifetime: Annotated[
-        int, duration("How long; 0 for no end.", "--for", "--expires-in", "--days", plain="d", high=100 * 366 * 86_400)
-    ] = 0,
+    lifetime: Annotated[int, duration("How long; 0 for no end.", "--for", plain="d", high=100 * 366 * 86_400)] = 0,
     as_json: AsJson = False,
 ) -> None:
     """Exclude guests from patching.

@@ -246,7 +246,7 @@ def list_tasks(
     in_cluster: InCluster = "",
     on_node: OnNode = "",
     kind: Annotated[str, typer.Option(help="Only this type, such as vzdump or qmstart.")] = "",
-    about: Annotated[str, typer.Option("--guest", "--about", help="Only for this guest: number or name.")] = "",
+    about: Annotated[str, typer.Option("--guest", help="Only for this guest: number or name.")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
     watch: Watched = False,

@@ -56,8 +56,8 @@ REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "sta
 KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
 #: Reasons for which a snapshot stays although it should go.
 OBSTACLES = frozenset({"refused", "cannot", "no_agent", "unknown"})
-Guest = Annotated[str, typer.Option("--guest", "--vmid", help="Only for this guest: number, name or id.")]
-InAgent = Annotated[str, typer.Option("--agent", "--host", help="Only for this agent: id or host name.")]
+Guest = Annotated[str, typer.Option("--guest", help="Only for this guest: number, name or id.")]
+InAgent = Annotated[str, typer.Option("--agent", help="Only for this agent: id or host name.")]
 InCluster = Annotated[str, typer.Option("--cluster", help="Only in this cluster: id or name.")]
 Older = Annotated[int | None, duration("Only older than this.", "--older-than", unit="h")]
 

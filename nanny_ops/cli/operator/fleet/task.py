@@ -13,7 +13,7 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import prefix_callback
-from nanny_ops.cli.terminal.table import AsJson
+from nanny_ops.cli.terminal.table import AsJson, warn
 from nanny_ops.errors import NotFound
 
 app = Noun("Tasks of nanny-ops, such as patches and reboots, and failed Proxmox VE tasks.")
@@ -39,9 +39,33 @@ def show_task(name: Name, as_json: AsJson = False) -> None:
         show_detail(found, as_json=as_json)
 
 
+def watch_task(task: order.OrderId, as_json: AsJson = False) -> None:
+    """Follow a task of nanny-ops until it ends, and show its result; exit code 1 unless it succeeds."""
+    # The lists of this noun start faster without these.
+    from nanny_ops.cli.operator.investigations import investigation
+    from nanny_ops.cli.operator.maintenance import maintenance_view
+    from nanny_ops.cli.operator.playbooks import playbook
+    from nanny_ops.cli.operator.rollouts import rollout_view
+
+    with connect() as client:
+        found = client.order(task)
+        warn(*found.warnings)
+        match found.kind:
+            case "investigation":
+                investigation.watch_diagnosis(client, client.investigation(found.id), as_json=as_json)
+            case "playbook":
+                playbook.watch_run(client, client.playbook_run(found.id), as_json=as_json)
+            case "rollout":
+                rollout_view.follow(client, client.rollout(found.id), as_json=as_json)
+            case "maintenance":
+                maintenance_view.follow(client, found.id, as_json=as_json)
+            case _:
+                order.watch_to_end(client, found, as_json=as_json)
+
+
 app.command("history")(order.list_orders)
 app.command("show")(show_task)
-app.command("watch")(order.watch_order)
+app.command("watch")(watch_task)
 app.command("cancel")(order.cancel)
 app.command("run")(order.run)
 app.command("list")(proxmox.list_tasks)

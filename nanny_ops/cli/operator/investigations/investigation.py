@@ -8,7 +8,7 @@ from typing import Annotated, get_args
 import typer
 
 from nanny_ops.cli.operator.investigations import investigation_view
-from nanny_ops.cli.operator.patching.order import follow_order, show_orders, show_status, watch_order
+from nanny_ops.cli.operator.patching.order import follow_order, show_orders, watch_to_end
 from nanny_ops.cli.operator.support import name_lookup
 from nanny_ops.cli.operator.support.choice import OrderOutcome, choice
 from nanny_ops.cli.operator.support.command_group import Noun
@@ -18,7 +18,7 @@ from nanny_ops.cli.operator.support.name_lookup import Places
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.operator.support.target import AsHost, TargetName, Yes, find_target
 from nanny_ops.cli.terminal.prompt import confirm
-from nanny_ops.cli.terminal.table import AsJson, Limit, printable, show_one
+from nanny_ops.cli.terminal.table import AsJson, Limit, printable, show_one, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.investigation import (
@@ -65,7 +65,7 @@ def investigate(
         request = {**address, "issue": issue, "priority": priority, "timeout_seconds": timeout}
         started = client.investigate(request, key=str(uuid.uuid4()))
         if watch:
-            _watch(client, started, as_json=as_json)
+            watch_diagnosis(client, started, as_json=as_json)
         elif as_json:
             show_one(asdict(started), as_json=True)
         else:
@@ -106,20 +106,6 @@ def show_log(investigation: InvestigationId, as_json: AsJson = False) -> None:
     typer.echo(json.dumps([asdict(step) for step in steps]) if as_json else investigation_view.log(steps))
 
 
-@app.command("watch")
-def watch_investigation(investigation: InvestigationId, as_json: AsJson = False) -> None:
-    """Wait for the diagnosis; exit code 1 unless it is complete."""
-    with connect() as client:
-        _watch(client, client.investigation(investigation), as_json=as_json)
-
-
-@app.command("cancel")
-def cancel(investigation: InvestigationId, as_json: AsJson = False) -> None:
-    """Cancel an investigation."""
-    with connect() as client:
-        show_status(client.cancel_investigation(investigation), as_json=as_json)
-
-
 @app.command("approve")
 def approve(
     investigation: InvestigationId,
@@ -144,19 +130,22 @@ def approve(
             raise typer.Exit(1)
         action = client.approve_action(found.id, number, careful=careful)
         if watch:
-            follow_order(client, client.investigation(action.check_id), "investigation", "orders", as_json=as_json)
+            follow_order(client, client.investigation(action.check_id), as_json=as_json)
             action = client.investigation(found.id).actions[number - 1]
             if not action.order_id:
                 raise Conflict(action.reason)
-            watch_order(action.order_id, as_json)
+            placed = client.order(action.order_id)
+            warn(*placed.warnings)
+            watch_to_end(client, placed, as_json=as_json)
         elif as_json:
             show_one(asdict(action), as_json=True)
         else:
             typer.echo(investigation_view.action_line(action))
 
 
-def _watch(client: Client, started: Investigation, *, as_json: bool) -> None:
-    follow_order(client, started, "investigation", "orders", as_json=as_json)
+def watch_diagnosis(client: Client, started: Investigation, *, as_json: bool) -> None:
+    """Wait for a diagnosis and print it; the exit code is 1 unless it is complete."""
+    follow_order(client, started, as_json=as_json)
     ended = client.investigation(started.id)
     if as_json:
         typer.echo(json.dumps({"event": END, "id": ended.id, "investigation": asdict(ended)}))

@@ -99,13 +99,6 @@ def run(
             typer.echo(started.id)
 
 
-@app.command("plan")
-@with_options
-def plan(ctx: typer.Context, nodes: Nodes, **given: Any) -> None:
-    """Show updates, safety checks, and where each guest would be migrated."""
-    run(ctx, nodes, **given)
-
-
 @app.command("list")
 def list_maintenances(as_json: AsJson = False, limit: Limit = 50) -> None:
     """List maintenance runs and plans, newest first."""

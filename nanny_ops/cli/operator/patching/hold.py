@@ -130,11 +130,11 @@ def _unnamed(typed: str, active: list[PackageException]) -> str:
 
 
 def _places(hold: PackageException) -> list[str]:
-    """Return the words by which ``--where`` finds a hold: its guests or host, its tag, or ``team``."""
+    """Return the words by which an option finds a hold: its guests, host or tag; none for the whole team."""
     if hold.tag:
         return [hold.tag]
     if hold.scope == "fleet" and not hold.version:
-        return ["team"]
+        return []
     return hold.applies_to.replace(",", " ").split()
 
 
@@ -154,7 +154,7 @@ def _exact_name(hold: PackageException, among: list[PackageException]) -> str:
     place = _places(hold)[:1]
     if not place or any(place[0] in _places(other) for other in rivals):
         return hold.id
-    return shlex.join([hold.label, "--where", *place])
+    return shlex.join([hold.label, PLACE_OPTIONS[hold.scope], *place])
 
 
 def _how_to_release(holds: list[PackageException]) -> str:
@@ -190,16 +190,10 @@ PROPOSAL_COLUMNS: dict[str, Column] = {
 }
 Key = Annotated[str, typer.Argument(metavar="HOLD", help="The package, or the id of its hold.")]
 Keys = Annotated[list[str], typer.Argument(metavar="HOLD...", help="The packages, or the ids of their holds.")]
-Where = Annotated[
-    str,
-    typer.Option(
-        "--where",
-        "--guest",
-        "--host",
-        "--tag",
-        help="Only for this guest, host or tag; or team.",
-    ),
-]
+PLACE_OPTIONS = {"guest": "--guest", "host": "--host", "group": "--tag"}
+OnGuest = Annotated[str, typer.Option(help="Only the hold for this guest.")]
+OnHost = Annotated[str, typer.Option(help="Only the hold for this host.")]
+OnTag = Annotated[str, typer.Option(help="Only the hold for this tag.")]
 
 
 @app.command("add")
@@ -207,20 +201,19 @@ def add(
     package: Annotated[str, typer.Argument(help="A package, application or image, or a pattern such as 'php*'.")],
     reason: Annotated[str, typer.Option(help="Reason, shown with every task and result.")],
     tag: Annotated[str, typer.Option(help="Only on guests and agents with this tag.")] = "",
-    agent: Annotated[str, typer.Option("--agent", "--host", help="Only on this agent's host, not its guests.")] = "",
-    guest: Annotated[str, typer.Option("--guest", "--vmid", help="Only on this guest: its number or name.")] = "",
+    agent: Annotated[str, typer.Option("--host", help="Only on this host, not its guests.")] = "",
+    guest: Annotated[str, typer.Option(help="Only on this guest: its number or name.")] = "",
     lifetime: Annotated[
         int,
-        duration("Time until it expires; 0 for never.", "--expires-in", "--days", plain="d", high=100 * 366 * 86_400),
+        duration("Time until it expires; 0 for never.", "--days", plain="d", high=100 * 366 * 86_400),
     ] = 0,
     expires_at: Annotated[str, typer.Option(help="Expiry time (UTC, ISO 8601).")] = "",
     as_json: AsJson = False,
 ) -> None:
     """Hold a package at its installed version; by default for the whole team. Running tasks are not affected."""
-    if sum(map(bool, (tag, agent, guest))) > 1:
-        raise SettingsError("Give one of --tag, --agent and --guest.")
+    _one_place(tag, agent, guest)
     if lifetime and expires_at:
-        raise SettingsError("Give one of --expires-in (or --days) and --expires-at.")
+        raise SettingsError("Give one of --days and --expires-at.")
     until = stamp(now() + timedelta(seconds=lifetime)) if lifetime else expires_at
     with connect() as client:
         body = {"package": package, "reason": reason, "expires_at": until, **_where(client, tag, agent, guest)}
@@ -274,16 +267,19 @@ def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
 
 
 @app.command("show")
-def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -> None:
+def show_exception(
+    exception: Key, guest: OnGuest = "", host: OnHost = "", tag: OnTag = "", as_json: AsJson = False
+) -> None:
     """Show one hold."""
     with connect() as client:
-        found = client.exception(_hold_ids(client, exception, where)[0])
+        found = client.exception(_hold_ids(client, exception, _one_place(tag, host, guest))[0])
     show_one(asdict(found) if as_json else _summary(found), as_json=as_json)
 
 
 @app.command("remove")
-def remove(exception: Keys, where: Where = "") -> None:
+def remove(exception: Keys, guest: OnGuest = "", host: OnHost = "", tag: OnTag = "") -> None:
     """Release a manual or automatic hold; running tasks are not affected."""
+    where = _one_place(tag, host, guest)
     with connect() as client:
         before = client.exceptions(short_id.MAX_SEARCHED, active="true")
         named = list(dict.fromkeys(tuple(_hold_ids(client, typed, where)) for typed in exception))
@@ -335,7 +331,7 @@ def print_affected_orders(changed: PackageException, effect: str) -> None:
 
 def _release(client: Client, key: str, where: str) -> PackageException:
     """End a hold; a suspect of several targets ends only for the one that is named."""
-    hold = client.exception(key) if where not in {"", "team"} else None
+    hold = client.exception(key) if where else None
     if hold is None or not hold.version or hold.scope != "fleet":
         return client.remove_exception(key)
     try:
@@ -351,6 +347,13 @@ def _release(client: Client, key: str, where: str) -> PackageException:
             f"A control plane before 0.6.0 can release {hold.label} only for all of {hold.applies_to}; "
             f"upgrade it, or leave out {where}."
         ) from error
+
+
+def _one_place(*given: str) -> str:
+    """Return the tag, host or guest that was given; empty for none. Raises SettingsError."""
+    if sum(map(bool, given)) > 1:
+        raise SettingsError("Give one of --tag, --host and --guest.")
+    return "".join(given)
 
 
 def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:

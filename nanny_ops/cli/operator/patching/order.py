@@ -1,4 +1,4 @@
-"""The commands for tasks of every kind, as ``nanny-ops order``; ``nanny-ops task`` offers them too."""
+"""Start, list, show, follow and cancel tasks of every kind, for ``nanny-ops task`` and other commands."""
 
 import json
 import uuid
@@ -11,7 +11,6 @@ import typer
 from nanny_ops.cli.operator.patching.patch_choice import warn_if_unprotected
 from nanny_ops.cli.operator.support import repetition
 from nanny_ops.cli.operator.support.choice import OrderStatus, choice
-from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
@@ -32,7 +31,6 @@ from nanny_ops.cli.terminal.table import (
 )
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
-from nanny_ops.client.watch import StreamNoun
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.investigation import Investigation
 from nanny_ops.protocol.logic.progress import Meter
@@ -41,10 +39,9 @@ from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.playbook_run import ALL_OUTCOMES
 from nanny_ops.protocol.reboot import Reboot
 from nanny_ops.protocol.text.clock import now, parse_stamp
-from nanny_ops.protocol.update import Update
+from nanny_ops.protocol.verdict import DOWN
 from nanny_ops.protocol.watch import END
 
-app = Noun("Former name of 'task'; 'order list' is 'task history'.")
 COLUMNS: dict[str, Column] = {
     "order": "id",
     "target": "where",
@@ -59,7 +56,6 @@ PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
 OrderId = Annotated[str, id_argument("TASK", "orders")]
 
 
-@app.command("run")
 def run(
     kind: Annotated[str, typer.Argument(metavar="KIND", help=f"One of {', '.join(PLACEABLE)}.")],
     host: Annotated[str, typer.Argument(metavar="[HOST]", help="The agent's id or host name.")] = "",
@@ -94,7 +90,6 @@ def run(
             typer.echo(placed.id)
 
 
-@app.command("list")
 def list_orders(
     kind: Annotated[str, choice(get_args(AnyKind), "Only this kind", "--kind")] = "",
     agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
@@ -115,7 +110,6 @@ def list_orders(
         show_orders(client, client.orders(limit, **filters), as_json=as_json)
 
 
-@app.command("show")
 def show_order(order: OrderId, as_json: AsJson = False) -> None:
     """Show a task of nanny-ops."""
     with connect() as client:
@@ -124,23 +118,17 @@ def show_order(order: OrderId, as_json: AsJson = False) -> None:
     show_one(row, as_json=as_json)
 
 
-@app.command("cancel")
 def cancel(order: OrderId, as_json: AsJson = False) -> None:
     """Cancel a task of nanny-ops."""
     with connect() as client:
-        show_status(client.cancel_order(order), as_json=as_json)
+        found = client.cancel_order(order)
+    if as_json:
+        show_one(asdict(found), as_json=True)
+    else:
+        typer.echo(f"{found.id} is {found.status}{'' if found.finished_at else ', and is asked to end'}.")
 
 
-@app.command("watch")
-def watch_order(order: OrderId, as_json: AsJson = False) -> None:
-    """Follow a task of nanny-ops until it ends; exit code 1 unless it succeeds."""
-    with connect() as client:
-        found = client.order(order)
-        warn(*found.warnings)
-        watch_to_end(client, found, as_json=as_json)
-
-
-def show_orders(client: Client, orders: Sequence[Order | Reboot | Investigation], *, as_json: bool) -> None:
+def show_orders(client: Client, orders: Sequence[Order | Investigation], *, as_json: bool) -> None:
     """Print orders as a table, or as JSON."""
     rows = [asdict(order) for order in orders]
     if rows and not as_json:
@@ -162,28 +150,14 @@ def _is_dry_run(row: dict[str, Any]) -> bool:
     return "dry-run" in (spec.get("mode"), spec.get("policy", {}).get("mode"))
 
 
-def show_status(order: Order | Reboot | Investigation | Update, *, as_json: bool) -> None:
-    """Print an order's status in one line, or all of it as JSON."""
-    if as_json:
-        show_one(asdict(order), as_json=True)
-    else:
-        typer.echo(f"{order.id} is {order.status}.")
-
-
 def follow_order(
-    client: Client,
-    order: Order | Reboot | Investigation,
-    noun: str,
-    path: StreamNoun,
-    *,
-    as_json: bool,
-    with_output: bool = True,
+    client: Client, order: Order | Reboot | Investigation, *, as_json: bool, with_output: bool = True
 ) -> None:
     """Show an order's progress on the terminal until it ends."""
     name = Places(client, [order.target]).target(order.agent_id, order.target)
     live = Live({order.id: FollowedOrder(name, Meter([]))}, as_json=as_json, with_output=with_output)
-    commands, stop = (f"nanny-ops {noun} {verb} {order.id}" for verb in ("watch", "cancel"))
-    follow(client, path, order.id, live, commands=commands, cancel=stop)
+    commands, stop = (f"nanny-ops task {verb} {order.id}" for verb in ("watch", "cancel"))
+    follow(client, "orders", order.id, live, commands=commands, cancel=stop)
 
 
 def read_field(text: str) -> tuple[str, Any]:
@@ -233,7 +207,7 @@ def watch_to_end(client: Client, order: Order, *, as_json: bool, done: str = "")
 
     With ``done``, which is the line for a success, its changes of status are not shown.
     """
-    follow_order(client, order, "task", "orders", as_json=as_json, with_output=not done)
+    follow_order(client, order, as_json=as_json, with_output=not done)
     _show_end(client.order(order.id), done, as_json=as_json)
 
 
@@ -244,5 +218,5 @@ def _show_end(order: Order, done: str, *, as_json: bool) -> None:
         typer.echo(printable(f"{done} {order.reason}".rstrip()))
     else:
         typer.echo(f"{order.id}: {order.outcome or order.status}. {order.reason}".rstrip())
-    if order.outcome not in GOOD:
+    if order.outcome not in GOOD or (order.verdict is not None and order.verdict.level in DOWN):
         raise typer.Exit(1)

@@ -72,7 +72,7 @@ def list_patches(
     agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
     status: OrderStatus = "",
     outcome: OrderOutcome = "",
-    guest: Annotated[str, typer.Option("--guest", "--lxc", "--vmid", help="Only for this guest: number or name.")] = "",
+    guest: Annotated[str, typer.Option("--guest", help="Only for this guest: number or name.")] = "",
     mode: Annotated[str, choice(get_args(Mode), "Only in this mode")] = "",
     as_json: AsJson = False,
     limit: Limit = 50,

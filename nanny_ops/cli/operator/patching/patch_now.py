@@ -66,9 +66,7 @@ IgnoreExclusion = Annotated[
 ]
 AcceptLoss = Annotated[
     bool,
-    typer.Option(
-        "--accept-failure", "--accept-loss", help="Accept a failure that an earlier patch caused.", rich_help_panel=MORE
-    ),
+    typer.Option("--accept-failure", help="Accept a failure that an earlier patch caused.", rich_help_panel=MORE),
 ]
 Rehearse = Annotated[
     bool, typer.Option("--rehearse", help="Test the updates on a clone of each container first.", rich_help_panel=MORE)

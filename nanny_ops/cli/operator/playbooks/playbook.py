@@ -119,7 +119,7 @@ def run(
             confirm_all_hosts(client, body)
         placed = client.run_playbook(body)
         if watch:
-            _watch(client, placed, as_json=as_json)
+            watch_run(client, placed, as_json=as_json)
             return
     if as_json:
         show_one(asdict(placed), as_json=True)
@@ -157,7 +157,7 @@ def log(
             _print_output(client, run_id)
             return
         if watch:
-            _watch(client, found, as_json=as_json)
+            watch_run(client, found, as_json=as_json)
             return
         seq = 0
         while events := client.playbook_events(run_id, seq):
@@ -166,18 +166,6 @@ def log(
             seq = events[-1]["seq"]
     if not as_json:
         _recap(found)
-
-
-@app.command("cancel")
-def cancel(run_id: Key, as_json: AsJson = False) -> None:
-    """Cancel a run and stop its processes."""
-    with connect() as client:
-        found = client.cancel_playbook_run(run_id)
-    if as_json:
-        show_one(asdict(found), as_json=True)
-    else:
-        suffix = " and is asked to end" if found.cancel_requested_at and found.status == "running" else ""
-        typer.echo(f"{found.id} is {found.status}{suffix}.")
 
 
 def confirm_all_hosts(client: Client, order: Mapping[str, Any], *, can_ask: bool | None = None) -> None:
@@ -226,8 +214,9 @@ def _json(text: str) -> Any:
         return text
 
 
-def _watch(client: Client, run: PlaybookRun, *, as_json: bool) -> None:
-    commands, cancel = f"nanny-ops playbook log {run.id} --watch", f"nanny-ops playbook cancel {run.id}"
+def watch_run(client: Client, run: PlaybookRun, *, as_json: bool) -> None:
+    """Follow a run and print its recap; the exit code is 1 unless it succeeds."""
+    commands, cancel = f"nanny-ops playbook log {run.id} --watch", f"nanny-ops task cancel {run.id}"
     follow(client, "playbook-runs", run.id, Live({}, as_json=as_json), commands=commands, cancel=cancel)
     ended = client.playbook_run(run.id)
     if as_json:

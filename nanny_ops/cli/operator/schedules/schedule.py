@@ -21,7 +21,7 @@ from nanny_ops.cli.operator.schedules import (
     schedule_view,
 )
 from nanny_ops.cli.operator.support import guest_as_package, time_of_day
-from nanny_ops.cli.operator.support.command_group import Noun, NounGroup, WithDryRun, typed_options
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun, typed_options
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
@@ -34,16 +34,7 @@ from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.schedule import ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.choice import refusal
 
-
-class ScheduleGroup(NounGroup):
-    """The commands of ``schedule``; ``edit`` is another word for ``change``."""
-
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parse the options before the command."""
-        return super().parse_args(ctx, ["change", *args[1:]] if args[:1] == ["edit"] else args)
-
-
-app = Noun("Schedules for recurring patch runs.", cls=ScheduleGroup)
+app = Noun("Schedules for recurring patch runs.")
 PANEL = "Schedule"
 ADD_SAFEGUARDS = "Add any missing canary, snapshot and health check."
 Name = Annotated[str, typer.Argument(metavar="SCHEDULE", help="The schedule's name.")]

@@ -43,10 +43,9 @@ PLURALS = {
     "nanny-ops script list": "scripts",
     "nanny-ops supply list": "supply options",
     "nanny-ops task list": "failed Proxmox VE tasks",
-    **dict.fromkeys(("nanny-ops task history", "nanny-ops order list"), "tasks"),
+    "nanny-ops task history": "tasks",
     "nanny-ops team members": "members",
-    **{f"nanny-ops {noun} list": "hosts or guests" for noun in ("updates", "pending", "upkeep")},
-    "nanny-ops exception list": "holds",
+    "nanny-ops updates list": "hosts or guests",
 }
 #: What an empty list adds, if its user may have meant another list.
 OTHER_LISTS = {"nanny-ops task list": "'nanny-ops task history' lists the tasks of nanny-ops, such as patches."}

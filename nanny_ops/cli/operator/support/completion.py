@@ -38,8 +38,6 @@ STORAGE = Source("/api/proxmox/storages", ("name",), ("kind", "node"))
 ORDER = Source("/api/orders", ("id",), ("kind", "target", "outcome", "status", "created_at"), "id")
 PATCH = Source("/api/patches", ("id",), ("mode", "target", "outcome", "status", "created_at"), "id")
 BATCH = Source("/api/patch-batches", ("id",), ("state", "created_at"))
-REBOOT = Source("/api/reboots", ("id",), ("target", "outcome", "status", "created_at"), "id")
-UPDATE = Source("/api/updates", ("id",), ("version", "outcome", "status", "created_at"), "id")
 RELEASE = Source("/api/releases", ("id",), ("version", "created_at"))
 SCRIPT = Source("/api/scripts", ("id", "name"), ("name", "created_at"))
 PLAYBOOK = Source("/api/playbooks", ("name",), ("description",))
@@ -74,11 +72,9 @@ ARGUMENTS: Mapping[str, Source] = {
     "cluster name": CLUSTER,
     "storage name": STORAGE,
     "task name": Source("/api/proxmox/tasks", ("id",), ("kind", "about", "node", "started_at")),
-    **dict.fromkeys(("order order", "task order"), ORDER),
+    **dict.fromkeys(("task order", "task"), ORDER),
     "patch order": PATCH,
     "batch": BATCH,
-    "reboot order": REBOOT,
-    **dict.fromkeys(("agent-update order", "update order"), UPDATE),
     **dict.fromkeys(("target", "guest", "patch names"), GUEST),
     "nodes": NODE,
     "schedule": SCHEDULE,

@@ -6,8 +6,9 @@ from typing import Any
 
 #: Fields whose option has another name; if there are several, the one that was typed is used.
 OPTION_ALIASES: Mapping[str, tuple[str, ...]] = {
-    "agent_id": ("--agent", "AGENT", "HOST"),
-    "expires_in": ("--expires-in", "--minutes", "--days", "--hours"),
+    "agent_id": ("--agent", "--host", "AGENT", "HOST"),
+    "expires_at": ("--expires-at", "--until"),
+    "expires_in": ("--expires-in", "--minutes", "--days"),
     **dict.fromkeys(("exclude_names", "exclude_vmids", "exclude_ranges"), ("--exclude-guest",)),
     **dict.fromkeys(("select_names", "select_vmids", "select_ranges"), ("--guest",)),
     "hooks": ("--pre-hook", "--post-hook"),
@@ -31,10 +32,9 @@ def with_option_names(message: str, details: Mapping[str, Any], words: Sequence[
     """
     field = str(details.get("field", ""))
     begins = bool(field) and message.startswith(f"{field}: ")
-    if not begins and not message.startswith("--") and not FIELD.search(message):
+    if not begins and not FIELD.search(message):
         return message
     known = names(_find_command(command, words), words)
-    message = re.sub(r"^--[a-z-]+", lambda found: known.get(found[0], found[0]), message)
     if begins and (option := _option(field, words, known)):
         last, given = field.rpartition(".")[2], _values(words, option)
         value = f" '{given[int(last)]}'" if last.isdecimal() and int(last) < len(given) else ""

@@ -44,9 +44,7 @@ class Options:
         str | None, typer.Option(help="Only events with these words in their title.", rich_help_panel=DETAILS)
     ] = None
     duration: Annotated[str | None, typer.Option(help="Length, such as 90m or 3h.", metavar="DURATION")] = None
-    time_zone: Annotated[str | None, typer.Option("--time-zone", "--timezone", help="IANA name; UTC by default.")] = (
-        None
-    )
+    time_zone: Annotated[str | None, typer.Option(help="IANA name; UTC by default.")] = None
     jitter: Annotated[
         str | None,
         typer.Option(help="Delay the start by up to this time.", metavar="DURATION", rich_help_panel=DETAILS),

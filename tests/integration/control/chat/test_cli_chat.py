@@ -40,8 +40,8 @@ def test_a_conversation_is_continued_listed_shown_and_archived() -> None:
 
 def test_the_commands_for_orders_take_runs() -> None:
     run_id = json.loads(run("ask", "--json", GREETING).stdout)["run_id"]
-    for words in (["list"], ["show", run_id], ["watch", run_id]):
-        assert "thread-" in run("order", *words, "--wide").output
+    for words in (["history"], ["show", run_id], ["watch", run_id]):
+        assert "thread-" in run("task", *words, "--wide").output
 
 
 def test_ask_leaves_the_approval_to_its_own_command(asker: httpx.Client) -> None:

@@ -81,11 +81,10 @@ POLICY = 'targets = ["host", 101]\noperations = ["patch", "reboot"]\ntimes = ["s
         ([], "does not let a change begin now"),
         (["--mode", "dry-run", "--target", "lxc-101"], ""),
         (["--mode", "dry-run", "--target", "102"], "the target 102"),
-        (["--order", "reboot"], "begin now"),
         (["--task", "reboot"], "begin now"),
-        (["--operation", "reboot", "--at", "2026-11-21"], ""),
-        (["--operation", "update", "--at", "2026-11-21"], "kind update"),
-        (["--operation", "investigation"], "kind investigation"),
+        (["--task", "reboot", "--at", "2026-11-21"], ""),
+        (["--task", "update", "--at", "2026-11-21"], "kind update"),
+        (["--task", "investigation"], "kind investigation"),
         (["--command", "df", "--target", "101"], "kind investigation"),
     ],
 )
@@ -151,4 +150,4 @@ def test_show_and_check_say_whether_rollbacks_can_be_ordered(
     check = ["policy", "check", "--policy-file", str(tmp_path / "policy.toml"), "--target", "101"]
     assert node.main(check) == 0
     assert ("add: ordered_rollbacks = false" in capsys.readouterr().err) == is_allowed
-    assert node.main([*check, "--order", "rollback"]) == (0 if is_allowed else 1)
+    assert node.main([*check, "--task", "rollback"]) == (0 if is_allowed else 1)

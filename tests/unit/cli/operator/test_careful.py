@@ -21,7 +21,7 @@ __all__ = ["run"]
         "patch run --guest 100 --careful --protect none",
         "rollout start --vmid 100 --apply",
         "rollout plan --vmid 100 --apply",
-        "order run patch --guest 100 --set mode=apply",
+        "task run patch --guest 100 --set mode=apply",
     ],
 )
 def test_an_unprotected_patch_says_so_first_and_keeps_its_stdout(run: Run, line: str) -> None:

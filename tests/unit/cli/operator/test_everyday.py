@@ -314,7 +314,6 @@ def test_patch_does_not_reboot_on_dry_run_with_no_reboot_or_for_a_node(
         ("patch far", Conflict, "pve3"),
         ("patch backup", NotFound, "'backup'"),
         ("patch lsit", SettingsError, "Did you mean 'nanny-ops patch list'?"),
-        ("reboot cancle", SettingsError, "Did you mean 'nanny-ops reboot cancel TASK'?"),
     ],
 )
 def test_unknown_or_unusable_target_is_rejected(line: str, kind: type[Exception], said: str) -> None:
@@ -385,10 +384,10 @@ def test_status_shows_the_next_scheduled_run(fleet: TestClient) -> None:
     assert "02:00 UTC+09:00 (weekly" in line
 
 
-def test_updates_lists_without_a_verb_and_by_its_former_names() -> None:
+def test_updates_lists_without_a_verb() -> None:
     listed = run("updates --json").stdout
     assert "shop" in listed
-    assert {run(f"{noun} list --json").stdout for noun in ("updates", "pending", "upkeep")} == {listed}
+    assert run("updates list --json").stdout == listed
 
 
 def test_a_rollout_answers_with_its_state_its_failures_and_the_next_command(sim: SimulatedFleet) -> None:

@@ -13,7 +13,7 @@ import typer.main
 from typer.testing import CliRunner
 
 import nanny_ops
-from nanny_ops.cli.operator.main import ALIASES, EVERYDAY, NOUNS, advice, app, main
+from nanny_ops.cli.operator.main import EVERYDAY, NOUNS, advice, app, main
 from nanny_ops.control.db.storage_fault import AFTER_DAMAGE
 from nanny_ops.errors import LoginFailed, NotFound, Unauthorized, Unreachable
 from tests.support.processes import TIME_LIMIT
@@ -91,13 +91,6 @@ def test_advice_suggests_a_next_step_for_auth_and_connection_errors() -> None:
 def test_top_level_help_matches_each_command_group_summary(noun: str) -> None:
     whole: Any = typer.main.get_command(app)
     assert whole.get_command(None, noun).get_short_help_str(300) == NOUNS[noun][1]
-
-
-@pytest.mark.parametrize(("former", "noun"), ALIASES.items())
-def test_a_noun_answers_to_its_former_name(former: str, noun: str) -> None:
-    whole: Any = typer.main.get_command(app)
-    assert former not in whole.list_commands(None)
-    assert whole.get_command(None, former).commands.keys() == whole.get_command(None, noun).commands.keys()
 
 
 def test_the_help_shows_about_twelve_commands_and_leads_to_the_others() -> None:

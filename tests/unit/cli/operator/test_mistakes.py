@@ -89,7 +89,7 @@ def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
     run("patch run --guest web2")
     placed = answer(run, "patch run --agent pve1 --guest web1")
     assert [row["id"] for row in answer(run, "patch list --guest web1")] == [placed["id"]]
-    assert [event["object"] for event in answer(run, "event list --about web1")] == ["lxc/100"]
+    assert [event["object"] for event in answer(run, "event list --guest web1")] == ["lxc/100"]
     by_address = audit_store.Filter(None, action="patch.create", actor=EMAIL)
     assert fleet.app.state.control.database.read_now(lambda tx: audit_store.page(tx, by_address, 10, 0))[1] == 2
 
@@ -97,10 +97,10 @@ def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
 def test_a_hold_is_found_by_its_package(run: Run) -> None:
     first = answer(run, "hold add nginx --reason r")["id"]
     second = answer(run, "hold add nginx --reason r --tag web")["id"]
-    with pytest.raises(Conflict, match="nginx --where team"):
+    with pytest.raises(Conflict, match=f"{first} .*; nginx --tag web"):
         run("hold remove nginx")
     assert answer(run, "hold show nginx --tag web")["id"] == second
-    run("hold remove nginx --where web")
+    run("hold remove nginx --tag web")
     assert [hold["id"] for hold in answer(run, "hold list")] == [first]
     assert "exception-" not in run("hold remove nginx").output
 
@@ -110,19 +110,19 @@ def test_a_hold_is_removed_with_the_options_that_added_it(run: Run, place: str) 
     other = answer(run, "hold add nginx --reason r --guest 101")["id"]
     run(f"hold add nginx --reason r {place}")
     run(f"hold remove nginx {place}")
-    with pytest.raises(NotFound, match="nginx --where web2"):
+    with pytest.raises(NotFound, match="nginx --guest web2"):
         run(f"hold remove nginx {place}")
     assert [hold["id"] for hold in answer(run, "hold list")] == [other]
 
 
 def test_a_package_that_is_held_twice_for_one_place_is_released_by_its_name(run: Run) -> None:
-    run("hold add nginx --reason first")
-    run("hold add nginx --reason second --days 3")
+    run("hold add nginx --reason first --tag db")
+    run("hold add nginx --reason second --days 3 --tag db")
     other = answer(run, "hold add nginx --reason r --tag web")["id"]
     with pytest.raises(Conflict) as refusal:
         run("hold remove nginx")
     assert "exception-" not in str(refusal.value)
-    assert "It had 2 holds there" in run("hold remove nginx --where team").stderr
+    assert "It had 2 holds there" in run("hold remove nginx --tag db").stderr
     assert [hold["id"] for hold in answer(run, "hold list")] == [other]
 
 
@@ -143,7 +143,7 @@ def test_an_application_or_image_is_released_by_its_listed_name(run: Run, added:
 
 
 def test_the_advice_below_the_holds_releases_only_one_of_two_for_one_place(run: Run) -> None:
-    run("hold add nginx --reason first")
+    run("hold add nginx --reason first --tag db")
     run("hold add nginx --reason second --days 3")
     _, other = answer(run, "hold list")
     run(run("hold list").stderr.partition("run: nanny-ops ")[2])

@@ -24,8 +24,6 @@ PINNED = ROOT / "tests/golden/lists"
 NO_LIST = ("export", "ical", "log", "plan", "preview", "show", "watch", "whoami")
 #: A sentence has one cell, and a named field two.
 MIN_CELLS = 3
-#: Further names of a list that is pinned; ``test_task.py`` compares their output.
-ALIASES = {"task-history"}
 
 
 def printed(name: str, home: Path, option: str = "", *, on_terminal: bool = False) -> list[str]:
@@ -58,7 +56,7 @@ def test_each_list_is_pinned() -> None:
         has_limit = any("--limit" in parameter.opts for parameter in command.params)
         if verb in cli_commands.READING and (has_limit or verb not in NO_LIST):
             lists.add(path.replace(" ", "-"))
-    assert lists - {file.stem for file in PINNED.iterdir()} == ALIASES
+    assert lists - {file.stem for file in PINNED.iterdir()} == set()
 
 
 @pytest.mark.parametrize(("form", "option"), [("pipe", ""), ("wide", "--wide")])

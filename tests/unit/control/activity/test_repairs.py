@@ -64,7 +64,7 @@ def test_patch_and_status_tell_a_broken_guest_from_a_repaired_one(sim: Simulated
 def test_the_cli_accepts_a_loss_but_not_in_a_dry_run() -> None:
     said("patch shop --dry-run --accept-failure")
     assert "The earlier failure of shop is accepted" in said("patch shop --yes --accept-failure")
-    assert "shop had no failure to accept" in said("patch shop --yes --accept-loss")  # the released name
+    assert "shop had no failure to accept" in said("patch shop --yes --accept-failure")
 
 
 def test_the_page_of_the_guest_is_marked_until_its_loss_is_accepted(sim: SimulatedFleet, console: TestClient) -> None:

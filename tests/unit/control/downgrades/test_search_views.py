@@ -180,8 +180,8 @@ def test_the_task_of_a_downgrade_names_its_guest_on_a_terminal(admin: Admin, is_
     admin.node.monday()
     key = admin.node.downgrade("nginx")["id"]
     admin.monkeypatch.setattr(order, "is_piped", lambda: is_piped)
-    assert f"{key} {target} " in said("order list --kind downgrade")
-    assert re.search(rf"(?m)^where +{target}", typed(f"order show {key}").stdout)
+    assert f"{key} {target} " in said("task history --kind downgrade")
+    assert re.search(rf"(?m)^where +{target}", typed(f"task show {key}").stdout)
 
 
 def test_the_history_tells_a_reinstallation_from_a_downgrade(node: Node, console: TestClient) -> None:

@@ -24,8 +24,8 @@ def replace_shop(sim):
 def test_old_order_is_listed_with_the_name_of_its_own_guest(sim):
     said("patch shop --yes")
     replace_shop(sim)
-    assert "110 shop" in said("order list")
-    assert "blog" not in said("order list")
+    assert "110 shop" in said("task history")
+    assert "blog" not in said("task history")
 
 
 def test_schedule_names_its_lost_guest_until_the_option_is_unset(sim, fleet):

@@ -49,11 +49,10 @@ STORIES = {
         cve disable; supply add small --type node --currency EUR --monthly-rate 1; supply remove <supply_options>
     """,
     "orders": """
-        snapshot prune --keep 0; order cancel <operations>; patch run --guest web1 --apply; patch cancel <operations>
-        patch release <operations>; patch run --all --apply; patch batch cancel <patch_batches>; reboot run pve1
-        reboot cancel <operations>; reboot now web1 --yes --no-wait; order cancel <operations>
-        task run reboot pve1; task cancel <operations>
-        order run reboot pve1; order cancel <operations>; rollout start all --all --apply
+        snapshot prune --keep 0; task cancel <operations>; patch run --guest web1 --apply; patch cancel <operations>
+        patch release <operations>; patch run --all --apply; patch batch cancel <patch_batches>
+        reboot web1 --yes --no-wait; task cancel <operations>
+        task run reboot pve1; task cancel <operations>; rollout start all --all --apply
         rollout pause <rollouts>; rollout resume <rollouts>; rollout skip-ring <rollouts>
         rollout start again --all --apply; rollout abort <rollouts>
     """,
@@ -72,8 +71,8 @@ BY_ROUTE = """
     notification test; cve enable; cve refresh; cve import; patch now; rollout approve; rollout halt; rollout retry
     release-upgrade check; release-upgrade run; release-upgrade continue; release-upgrade rollback; snapshot rollback
     script add; script sign; signing-key endorse; ask; chat archive; chat approve; chat deny; mcp; investigate
-    investigation cancel; investigation approve; playbook run; playbook cancel; join; agent approve; agent deny
-    agent update; agent-update cancel; release add; release sign; login; logout; user second-factor add
+    investigation approve; playbook run; join; agent approve; agent deny
+    agent update; release add; release sign; login; logout; user second-factor add
     user second-factor recovery-codes; user second-factor remove; patch downgrade
 """
 #: These work on files. ``test_losses.py`` has the restore and the certificate;

@@ -296,7 +296,9 @@ def test_the_admin_of_a_team_sees_only_the_copies_of_its_own_accounts(site: Site
     assert admin.post(f"/api/saved-copies/{ids['own@example.com']}/restore", headers=headers).status_code == 200
 
 
-@pytest.mark.parametrize("line", ["agent revoke pve1 --yes", "reboot run pve1 -y", "patch run --all --yes --apply"])
+@pytest.mark.parametrize(
+    "line", ["agent revoke pve1 --yes", "reboot pve1 -y --no-wait", "patch run --all --yes --apply"]
+)
 def test_a_command_without_a_question_accepts_yes(site: Site, line: str) -> None:
     done = site.run(line)
     assert done.exit_code == 0

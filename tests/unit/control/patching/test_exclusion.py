@@ -262,7 +262,7 @@ def test_a_stray_number_is_no_time(sim: SimulatedFleet) -> None:
 
 def test_all_agree_on_the_next_run_after_a_skip_and_a_pause(sim: SimulatedFleet, fleet: TestClient) -> None:
     said("schedule skip week")
-    draft = json.loads(typed("schedule edit week sun 04:00 --preview --json").stdout)
+    draft = json.loads(typed("schedule change week sun 04:00 --preview --json").stdout)
     said("schedule change week sun 04:00")
     stored = fleet.get("/api/schedules/week").json()
     assert draft["next"] == stored["next"]

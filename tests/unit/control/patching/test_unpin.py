@@ -151,7 +151,7 @@ def test_a_scheduled_try_that_installs_nothing_keeps_the_pin_of_the_suspect(sim:
 
 
 def test_an_order_of_a_user_removes_the_pins_of_an_open_search(failed: PackagedFleet) -> None:
-    said("order run unpin --guest shop")
+    said("task run unpin --guest shop")
     failed.run(600)
     assert failed.guests["shop"].pins == ["cart=2"]
 
@@ -159,7 +159,7 @@ def test_an_order_of_a_user_removes_the_pins_of_an_open_search(failed: PackagedF
 def test_an_order_for_a_stopped_guest_is_refused_at_once(failed: PackagedFleet) -> None:
     failed.report("shop", status="stopped")
     with pytest.raises(Conflict, match="shop is stopped"):
-        said("order run unpin --guest shop --watch")
+        said("task run unpin --guest shop --watch")
 
 
 def test_hold_remove_of_a_package_that_is_only_pinned_says_how_to_remove_the_pin(failed: PackagedFleet) -> None:
@@ -239,7 +239,7 @@ def test_the_result_and_the_message_of_a_patch_name_a_pinned_security_update(
     assert FIX in said(f"patch show {key}")
     assert f"{FIX}. Optional: to let apt install these updates" in messages(failed, "patch.ended")
     assert "'nanny-ops task run unpin --guest shop --watch'" in messages(failed, "patch.ended")
-    said("order run unpin --guest shop")
+    said("task run unpin --guest shop")
     failed.run(600)
     assert FIX not in said(f"patch show {key}")
 
@@ -249,7 +249,7 @@ def test_the_result_and_the_message_of_a_rollback_name_a_pinned_security_update(
     sim.order("shop")
     sim.roll_back("shop")
     expected = f"{FIX}. The pin of a held update is removed with its hold: nanny-ops hold remove 'libssl 2'"
-    assert expected in said(f"order show {sim.jobs[-1].order.id}")
+    assert expected in said(f"task show {sim.jobs[-1].order.id}")
     assert expected in messages(sim, "updates.undone")
     assert expected in messages(sim, "rollback.ended")
     assert pins_after_sweep(sim) == BOTH

@@ -236,4 +236,4 @@ def test_a_request_says_which_ids_and_fields_it_takes(fleet: TestClient) -> None
 
 def test_the_list_of_orders_marks_a_dry_run(site: Site) -> None:
     run("nanny-ops patch shop --dry-run")
-    assert "Dry run" in words("nanny-ops order list --kind patch --wide")
+    assert "Dry run" in words("nanny-ops task history --kind patch --wide")

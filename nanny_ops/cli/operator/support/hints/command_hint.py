@@ -192,10 +192,8 @@ def other_verbs(ctx: Any, words: Sequence[str]) -> str:
 
 
 def _without_filler(ctx: Any, word: str, rest: Sequence[str]) -> list[str]:
-    """Return ``patch web1`` for ``patch guest web1`` and ``patch apply web1``; ``update`` is an alias, no verb."""
+    """Return ``patch web1`` for ``patch guest web1`` and ``patch apply web1``."""
     path = path_of(ctx)
-    if path == ["update"] and not vocabulary.nearest(word, ctx.command.commands):
-        return ["patch", *rest] if vocabulary.noun_for(word, {"guest"}) and rest else ["patch", word, *rest]
     if ctx.info_name not in TAKE_A_TARGET:
         return []
     noun = vocabulary.noun_for(word, {"guest", "node"})

@@ -23,7 +23,7 @@ PROSE = frozenset({"it", "is", "the", "a", "because", "breaks", "broke", "broken
 #: Options that people put before what a command takes as its argument.
 NAMING = frozenset({"--guest", "--vmid", "--vm", "--ct", "--id", "--name", "--node", "--package", "--target"})
 #: The options that a word too many may be the value of, the most likely first.
-FILTERS = ("--guest", "--about", "--name", "--agent")
+FILTERS = ("--guest", "--name", "--agent")
 _BY_URL = (
     "For ntfy, a chat or a webhook, give only a name: the URL is a secret, so it is asked for, or read from "
     "--url-file FILE. For mail, give --mail ADDRESS."

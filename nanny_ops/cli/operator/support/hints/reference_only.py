@@ -9,10 +9,7 @@ COMMANDS = {
     "patch run": "patch GUEST",
     "rollout start": "patch --all",
     "rollout plan": "patch --all --dry-run",
-    "order run": "patch GUEST",
     "task run": "patch GUEST",
-    "reboot run": "reboot GUEST",
-    "node patch plan": "node patch NODE --dry-run",
 }
 #: Further names of options. A whole option is left out by its ``hidden``.
 SPELLINGS = frozenset({"--lxc", "--vmid", "--check"})

@@ -11,11 +11,10 @@ from tests.unit.cli.operator.test_mistakes import Run, answer, run
 __all__ = ["run"]
 
 
-def test_task_commands_match_the_order_commands(run: Run) -> None:
+def test_a_task_is_listed_shown_and_cancelled(run: Run) -> None:
     task_id = answer(run, "patch run --guest web1")["id"]
-    assert answer(run, "task history") == answer(run, "order list") != []
-    assert run("task history").stdout == run("order list").stdout
-    assert answer(run, f"task show {task_id[:12]}") == answer(run, f"order show {task_id}")
+    assert [row["id"] for row in answer(run, "task history")] == [task_id]
+    assert answer(run, f"task show {task_id[:12]}") == answer(run, f"task show {task_id}")
     run(f"task cancel {task_id}")
     assert answer(run, f"task show {task_id}")["outcome"] == "cancelled"
 

@@ -1,4 +1,4 @@
-"""``nanny-ops order``: each command calls the API once, and --set reads values as JSON or as text."""
+"""``nanny-ops task``: each command calls the API once, and --set reads values as JSON or as text."""
 
 import json
 from collections.abc import Callable
@@ -8,6 +8,7 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
+from nanny_ops.cli.operator.fleet import task
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -33,16 +34,19 @@ def run(requests: list[httpx.Request], monkeypatch: pytest.MonkeyPatch) -> Run:
 
     def answer(request: httpx.Request) -> httpx.Response:
         requests.append(request)
+        if request.url.path.startswith("/api/proxmox/tasks/"):
+            return httpx.Response(404, json={"error": {"code": "not_found", "message": "No such task."}})
         rows: list[dict[str, Any]] = [AGENT] if request.url.path == "/api/agents" else [ROW]
         is_list = request.method == "GET" and request.url.path in {"/api/agents", "/api/orders"}
         whole = {"items": rows, "total": 1, "limit": 200, "offset": 0}
         return httpx.Response(200, json=whole if is_list else ROW)
 
     transport = httpx.MockTransport(answer)
-    monkeypatch.setattr(order, "connect", lambda: Client("http://127.0.0.1:1", "t", transport=transport))
+    for module in (order, task):
+        monkeypatch.setattr(module, "connect", lambda: Client("http://127.0.0.1:1", "t", transport=transport))
 
     def invoke(*words: str) -> str:
-        result = CliRunner().invoke(order.app, words)
+        result = CliRunner().invoke(task.app, words)
         assert result.exit_code == 0, result.output
         return result.output
 
@@ -69,7 +73,7 @@ def test_an_order_is_placed_with_the_fields_of_its_kind(run: Run, requests: list
 def test_order_run_rejects_missing_or_conflicting_arguments(
     words: list[str], message: str, requests: list[httpx.Request]
 ) -> None:
-    result = CliRunner().invoke(order.app, ["run", *words])
+    result = CliRunner().invoke(task.app, ["run", *words])
     assert isinstance(result.exception, SettingsError)
     assert message in result.exception.message
     assert requests == []
@@ -85,12 +89,12 @@ def test_an_ended_order_says_how_long_it_keeps_its_target(run: Run, monkeypatch:
 
 
 def test_orders_are_listed_shown_and_cancelled(run: Run, requests: list[httpx.Request]) -> None:
-    assert "pve1" in run("list", "--kind", "reboot", "--batch", "batch-0f1e2d3c4b5a6978")
+    assert "pve1" in run("history", "--kind", "reboot", "--batch", "batch-0f1e2d3c4b5a6978")
     [listed] = [one for one in requests if one.url.path == "/api/orders"]
     assert (listed.url.params["kind"], listed.url.params["parent_id"]) == ("reboot", "batch-0f1e2d3c4b5a6978")
     shown = run("show", "reboot-00000000-0000-0000-0000-000000000000")
     assert "Its agent is away." in shown
-    assert run("cancel", "reboot-00000000-0000-0000-0000-000000000000") == "reboot-1 is pending.\n"
+    assert run("cancel", "reboot-00000000-0000-0000-0000-000000000000") == "reboot-1 is pending, and is asked to end.\n"
     assert requests[-1].url.path.endswith("/cancel")
 
 

@@ -110,7 +110,6 @@ def test_empty_list_suggests_which_filters_to_drop() -> None:
     ("noun", "option"),
     [
         ("patch", "--dry-run"),
-        ("reboot", "--yes,"),
         ("updates", "--security"),
         ("image", "--guest"),
         ("release-upgrade", "--state"),

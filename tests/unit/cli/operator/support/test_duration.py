@@ -34,8 +34,8 @@ def test_each_length_of_time_is_a_duration() -> None:
         ("patch run --backup-max-age 2d", "backup_max_age", 48),
         ("patch run --backup-max-age 12", "backup_max_age", 12),
         ("token add --name=a --days 2", "lifetime", 172_800),
-        ("token add --name=a --expires-in 12h", "lifetime", 43_200),
-        ("enrollment-token add --name=a --hours 2", "lifetime", 7200),
+        ("token add --name=a --days 12h", "lifetime", 43_200),
+        ("enrollment-token add --name=a --expires-in 2", "lifetime", 7200),
         ("guest list --every 0.5", "every", 0.5),
     ],
 )

@@ -30,7 +30,7 @@ __all__ = ["run"]
         ("schedule skip demo --on 2027-01-11..2027-01-13", "--blackout 2027-01-11..2027-01-13'"),
         ("schedule skip demo friday", "--blackout"),
         ("guest reboot web1", "'nanny-ops reboot web1'"),
-        ("reboot vm 100", "'nanny-ops reboot 100'"),
+        ("reboot vm 100", "'nanny-ops reboot GUEST'"),
         ("release-upgrade upgrade web1", "'nanny-ops release-upgrade run web1'"),
         ("notification disable x", "'nanny-ops notification change x --disable'"),
         ("updates ls", "'nanny-ops updates list'"),

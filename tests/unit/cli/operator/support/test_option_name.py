@@ -20,7 +20,7 @@ from nanny_ops.cli.operator.support.option_name import with_option_names
         ("patch run --all --timeout 5", "order.timeout_seconds", "--timeout: "),
         ("patch run --agent a --pre-hook x", "hooks.0.script_id", "--pre-hook: "),
         ("guest exclude a --until friday", "expires_at", "--until: "),
-        ("guest exclude a --expires-at=friday", "expires_at", "--expires-at: "),
+        ("guest exclude a --until=friday", "expires_at", "--until: "),
         ("hold add a --host b", "agent_id", "--host: "),
         ("agent approve X", "user_code", "CODE: "),
         ("agent move a --to b", "team_id", "--to: "),
@@ -48,8 +48,3 @@ def test_a_field_within_a_message_becomes_its_option() -> None:
     assert with_option_names("Add --script (script_id).", {}, words, command) == "Add --script."
     for kept in ("'script_id' is unknown.", "It ended as disk_full: /var/script_id is full."):
         assert with_option_names(kept, {}, words, command) == kept
-
-
-def test_an_error_of_the_command_itself_names_the_typed_alias() -> None:
-    command, words = typer.main.get_command(operator.app), ["hold", "add", "a", "--days", "x"]
-    assert with_option_names("--expires-in: is wrong.", {}, words, command) == "--days: is wrong."

@@ -64,7 +64,7 @@ def test_the_same_value_twice_loses_nothing() -> None:
 
 
 def test_the_refusal_is_wrong_usage() -> None:
-    done = CliRunner().invoke(operator.app, "reboot run --guest 106 --lxc 107")
+    done = CliRunner().invoke(operator.app, "snapshot list --guest 106 --guest 107")
     assert done.exit_code == 2
     assert "--guest takes one value" in done.stderr
 

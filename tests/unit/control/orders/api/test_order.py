@@ -111,10 +111,10 @@ def test_operators_see_playbook_runs_and_cannot_cancel_them(
     assert fleet.post(f"/api/orders/{run.id}/result", json={"outcome": "ok"}).status_code == 403
     assert fleet.get(f"/api/patches/{run.id}").status_code == 404
     assert fleet.get("/api/orders?outcome=play_failed").json()["total"] == 0
-    assert "fleet" in order_command("list", "--kind", "playbook")
+    assert "fleet" in order_command("history", "--kind", "playbook")
     assert "touch" in order_command("show", run.id)
     end(database, run, OK, now)
-    assert f"{run.id}: ok." in order_command("watch", run.id)
+    assert f"{run.id}: ok" in order_command("watch", run.id)
 
 
 def test_patch_accepts_json_sent_with_the_default_curl_content_type(fleet: TestClient) -> None:
