@@ -21,8 +21,7 @@ REFERENCE = ROOT / "docs" / "reference"
 _PLACE = re.compile(r"(<!-- (\w[\w ]*): written by \./run docs -->\n).*?(<!-- end of \2 -->\n)", re.DOTALL)
 _ENDS = {
     exit_code.DONE: "success",
-    exit_code.NOTHING_FITS: "no target matches the selection",
-    patch_wait.WARNED: "only with `--fail-on warning`: something remains to do",
+    patch_wait.WARNED: "the run needs attention; with `--fail-on warning`, any warning",
     patch_wait.NOT_STARTED: "not started; try again later",
     patch_wait.REFUSED: "refused",
     patch_wait.CANCELLED: "cancelled",

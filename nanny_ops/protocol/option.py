@@ -20,7 +20,7 @@ class Option:
     only_with: str = ""
     #: The line of a schedule's description that names it, and its words there. Otherwise it gets a line of its own.
     words: tuple[Line, str] | None = None
-    #: With a help text it becomes ``--name/--no-name`` of ``patch run``, ``rollout`` and ``schedule``.
+    #: With a help text it becomes ``--name/--no-name`` of ``patch`` and ``schedule``.
     help: str = ""
 
     def matters(self, policy: Mapping[str, object]) -> bool:

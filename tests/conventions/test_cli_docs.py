@@ -23,7 +23,7 @@ def test_every_argument_and_option_has_a_help_text() -> None:
 @pytest.mark.parametrize(
     ("program", "codes"),
     [
-        ("nanny-ops", {exit_codes.NOTHING_FITS, *(code for _, code in exit_codes.OPERATOR)}),
+        ("nanny-ops", {exit_codes.NO_DATA, *(code for _, code in exit_codes.OPERATOR)}),
         ("nanny-agent", {RESTART_EXIT_CODE, *(code for _, code in exit_codes.AGENT)}),
     ],
 )

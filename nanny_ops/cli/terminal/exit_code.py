@@ -21,8 +21,6 @@ from nanny_ops.errors import (
 )
 
 DONE, FAILED, USAGE, NO_IDENTITY, REFUSED, INTERRUPTED = 0, 1, 2, 3, 6, 130
-#: Only of ``nanny-ops patch run``: no target matches the selection.
-NOTHING_FITS = 4
 #: Only of ``nanny-ops db backup``: the database is missing or empty, so installers go on without a backup.
 NO_DATA = 4
 #: The first matching kind of error applies; everything else is FAILED.

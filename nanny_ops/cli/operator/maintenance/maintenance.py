@@ -10,7 +10,7 @@ import typer
 
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.maintenance.maintenance_option import PANEL
-from nanny_ops.cli.operator.patching import patch_choice, patch_run
+from nanny_ops.cli.operator.patching import patch_choice, run_options
 from nanny_ops.cli.operator.support import shared_options
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import WORDS, Noun, NounGroup
@@ -24,10 +24,10 @@ from nanny_ops.protocol.rollout import RebootRule
 Key = Annotated[str, id_argument("MAINTENANCE", "maintenances", text="A node's name, an id or a unique id prefix.")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE", help="Names of the nodes.")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends, halts or is paused.")]
-#: Options of ``patch run`` that apply to a node.
+#: Options of ``patch`` that apply to a node.
 PATCH_OPTIONS = (
     "exclude", "only", "security_only", "dist_upgrade", "autoremove", "conffiles", "repair", "lock_timeout", "script",
-    "script_args", "timeout", "bake", "pre_hook", "post_hook", "probe", "save_packages", "as_json",
+    "script_args", "timeout", "bake", "pre_hook", "post_hook", "probe", "save_packages",
 )  # fmt: skip
 
 
@@ -48,9 +48,10 @@ app = Noun("Drain, patch and reboot nodes. 'node patch NODE...' is short for 'ru
 
 
 @dataclass(frozen=True, kw_only=True)
-class RawOptions(patch_run.RawOptions):
+class RawOptions(run_options.PolicyOptions):
     """The options, as typed."""
 
+    as_json: AsJson = False
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot")] = "if-required"
     restart_containers: maintenance_option.RestartContainers = False
     with_local_disks: maintenance_option.WithLocalDisks = False
@@ -60,7 +61,7 @@ class RawOptions(patch_run.RawOptions):
     ignore_services: maintenance_option.IgnoreServices = False
     kernel_trial: maintenance_option.KernelTrial = False
     service_tag: Annotated[
-        patch_run.Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
+        run_options.Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
     ] = None
     parallel: maintenance_option.Parallel = 2
     migration_timeout: maintenance_option.MigrationTimeout = "2h"
@@ -87,8 +88,8 @@ def run(
     **given: Any,
 ) -> None:
     """Show the plan, or with --apply run it."""
-    typed = RawOptions(apply=apply, **given)
-    request = _request(nodes, typed)
+    typed = RawOptions(**given)
+    request = _request(nodes, typed, apply=apply)
     with connect() as client:
         started = client.start_maintenance(request, key=str(uuid.uuid4()))
         if watch or not apply:
@@ -167,11 +168,11 @@ def _applying(ctx: typer.Context) -> str:
     return f"nanny-ops node patch run {shlex.join(words)}"
 
 
-def _request(nodes: list[str], typed: RawOptions) -> dict[str, Any]:
+def _request(nodes: list[str], typed: RawOptions, *, apply: bool) -> dict[str, Any]:
     as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel")
     return {
         "nodes": patch_choice.split_values(nodes),
-        "policy": patch_run.parse(typed)[0],
+        "policy": run_options.to_policy(vars(typed)) | {"mode": "apply" if apply else "dry-run"},
         "migration_timeout_seconds": parse_duration(typed.migration_timeout),
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),

@@ -8,7 +8,6 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching.patch_choice import warn_if_unprotected
 from nanny_ops.cli.operator.support import repetition
 from nanny_ops.cli.operator.support.choice import OrderStatus, choice
 from nanny_ops.cli.operator.support.credential import connect
@@ -51,8 +50,8 @@ COLUMNS: dict[str, Column] = {
     "result": Note("reason"),
 }
 PIPED = in_order(COLUMNS, "order", "target", "host", "state", "result", "when")
-#: ``nanny-ops snapshot prune`` places prunes, many with one request, and a maintenance places drains.
-PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
+#: A patch run places patches, ``nanny-ops snapshot prune`` places prunes, and a maintenance places drains.
+PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("patch", "prune", "drain")]
 OrderId = Annotated[str, id_argument("TASK", "orders")]
 
 
@@ -69,14 +68,14 @@ def run(
     as_json: AsJson = False,
 ) -> None:
     """Start a task on one host or guest."""
+    if kind == "patch":
+        raise SettingsError("'task run' starts no patch; use 'nanny-ops patch GUEST'.")
     given = repetition.to_fields("--set", map(read_field, fields))
     for name, argument in {"kind": "KIND", "agent_id": "HOST", **({"vmid": "--guest"} if guest else {})}.items():
         if name in given:
             raise SettingsError(f"Give it as {argument}, not by '--set {name}'.")
     if not (host or guest):
         raise SettingsError("Name the HOST, or a guest with --guest.")
-    if kind == "patch":
-        warn_if_unprotected(given, "'nanny-ops patch GUEST'")
     with connect() as client:
         agent_id, vmid = resolve_target(client, host, guest)
         request = {"agent_id": agent_id, **({"vmid": vmid} if vmid else {}), **given}

@@ -1,4 +1,4 @@
-"""``nanny-ops patch``: order a dry run or an apply, follow it, read its result."""
+"""``nanny-ops patch``: start a patch run, and read the results of its tasks."""
 
 import sys
 from contextlib import suppress
@@ -7,7 +7,7 @@ from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_batch, patch_downgrade, patch_now, patch_run
+from nanny_ops.cli.operator.patching import patch_batch, patch_downgrade, patch_now
 from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
@@ -28,7 +28,6 @@ app = Noun(
 )
 app.command("now")(patch_now.now)
 app.command(patch_downgrade.VERB)(patch_downgrade.downgrade)
-app.command("run")(patch_run.run)
 app.add_typer(patch_batch.app, name="batch")
 COLUMNS: dict[str, Column] = {
     "order": "id",
@@ -119,19 +118,6 @@ def show_patch(
                 places = Places(client, [operation.target])
                 where = places.with_host(operation.agent_id, operation.target, operation.former_guest_id)
             show_order(operation, as_json=as_json, where=where)
-
-
-@app.command("watch")
-def watch_patch(
-    order: Annotated[str, id_argument("TASK", "patches", "patch-batches", text="The id of a task or a batch.")],
-    as_json: AsJson = False,
-) -> None:
-    """Follow the output of a task or a batch until it ends."""
-    with connect() as client:
-        if order.startswith("batch-"):
-            patch_batch.follow_batch(client, client.batch(order), as_json=as_json)
-        else:
-            follow(client, client.patch(order), as_json=as_json)
 
 
 @app.command("cancel")

@@ -1,19 +1,16 @@
-"""Parse options of ``nanny-ops patch run`` into fields of an order: targets, hooks, probes."""
+"""Parse the values of options into fields of a request: lists, guests and hooks."""
 
 import re
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.logic import careful
 
 #: Separators; none of them occurs in a name of a package, guest, tag, pool or node.
 _SEPARATORS = re.compile(r"""[\s,;"'\ufeff]+""")
 RANGE = re.compile(r"\d+-\d+")
 FAILURES = ("must-succeed", "ignore", "always")
-#: Fields with a careful default whose option has another name.
-_OPTIONS = {"mode": "apply", "probes": "probe", "rings": "ring"}
 
 
 def split_values(given: Iterable[str] | None) -> list[str]:
@@ -41,20 +38,7 @@ def numbers_and_names(guests: Iterable[str] | None) -> tuple[list[str], list[str
     return numeric, [word for word in words if word not in numeric]
 
 
-def for_careful(fields: Mapping[str, Any], typed: Collection[str]) -> dict[str, Any]:
-    """Return the fields of an order or rollout, except those that have a careful default and were not typed."""
-    defaults = careful.POLICY | careful.ROLLOUT
-    return {name: value for name, value in fields.items() if name not in defaults or _OPTIONS.get(name, name) in typed}
-
-
-def warn_if_unprotected(order: Mapping[str, Any], remedy: str = "--careful") -> None:
-    """Say on stderr that an order installs without a snapshot or backup, if it does."""
-    if careful.lacks_protection(order.get("mode", ""), order.get("protect", "none")):
-        advice = f" With {remedy} a guest gets a snapshot, and is rolled back if a service fails." if remedy else ""
-        print(f"{careful.NO_PROTECTION}{advice}", file=sys.stderr)
-
-
-def explain(select: Mapping[str, Any], order: Mapping[str, Any]) -> None:
+def explain(select: Mapping[str, Any], policy: Mapping[str, Any], *, installs: bool = True) -> None:
     """Say on stderr what the options mean that are often taken for something else."""
     if select.get("nodes") and not select.get("kinds"):
         nodes = select["nodes"]
@@ -63,13 +47,9 @@ def explain(select: Mapping[str, Any], order: Mapping[str, Any]) -> None:
             f"away first with: nanny-ops node patch {' '.join(nodes)}",
             file=sys.stderr,
         )
-    if (
-        select.get("updates") == "security"
-        and order["mode"] == "apply"
-        and not (order["security_only"] or order["only"])
-    ):
+    if select.get("updates") == "security" and installs and not (policy.get("security_only") or policy.get("only")):
         print(
-            "--security-updates selects the targets that have security updates, and all their updates are installed. "
+            "--updates security selects the targets that have security updates, and all their updates are installed. "
             "To install only security updates, give --security-only.",
             file=sys.stderr,
         )

@@ -1,6 +1,7 @@
-"""``nanny-ops patch GUEST``: patch with a snapshot and a health check, after showing what will happen.
+"""``nanny-ops patch``: start a patch run now, after showing what will happen.
 
-It starts a rollout, since only a rollout reboots where that is required. ``patch_careful.py`` has ``--careful``.
+The request has only what was typed, and the control plane adds the safeguards. A run of named targets is followed step
+by step, and its worst target decides the exit code. For any other run, the report decides.
 """
 
 import shlex
@@ -12,86 +13,56 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import (
-    exclusion_prompt,
-    patch_careful,
-    patch_choice,
-    patch_result,
-    patch_run,
-    patch_wait,
-)
-from nanny_ops.cli.operator.support import guest_as_package, shared_options
+from nanny_ops.cli.operator.patching import exclusion_prompt, patch_choice, patch_result, patch_wait, run_options
+from nanny_ops.cli.operator.patching.run_options import ROLLOUT, SAFETY, TARGETS
+from nanny_ops.cli.operator.rollouts import rollout_view
+from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.report_view import show_report
 from nanny_ops.cli.operator.support.target import HOST_HELP, NO_WAIT_HELP, Target, Yes, find_target
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, show, show_one, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
-from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
 from nanny_ops.protocol.regression import FAILS, RegressionCheck
-from nanny_ops.protocol.rollout import (
-    MAX_RECHECK_MINUTES,
-    MAX_TARGETS,
-    SETTLED_STATES,
-    Rollout,
-    RolloutPlan,
-    RolloutTarget,
-)
+from nanny_ops.protocol.rollout import SETTLED_STATES, Rollout, RolloutPlan, RolloutTarget
 
 DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the health check."}
-#: The options that the short help only names.
-MORE = "More"
 CHECKING = "Checking for updates."
-DRY_RUN: dict[str, Any] = {"mode": "dry-run", "protect": "none", "probes": []}
-#: The options that are declared in ``RawOptions``, each with its field of the policy.
-SHARED = {
-    **{name: name for name in ("only", "include_held", "autoremove", "repair", "start_stopped", "accept_outside_data")},
-    "dist_upgrade": "dist_upgrade",
-    "cve": "cves",
-    "images": "update_images",
-    "updaters": "run_updaters",
-    "script": "script_id",
-}
-ExcludeGuest = Annotated[
-    list[str] | None, typer.Option(metavar="GUEST", help="With --all or --tag: not this guest.", rich_help_panel=MORE)
-]
-IgnoreExclusion = Annotated[
-    bool, typer.Option("--ignore-exclusion", help="Patch an excluded guest this once.", rich_help_panel=MORE)
-]
-AcceptLoss = Annotated[
-    bool,
-    typer.Option("--accept-failure", help="Accept a failure that an earlier patch caused.", rich_help_panel=MORE),
-]
-Rehearse = Annotated[
-    bool, typer.Option("--rehearse", help="Test the updates on a clone of each container first.", rich_help_panel=MORE)
-]
+RESULT = "Result"
+#: The fields of a run that nobody watches; each implies ``--careful``.
+UNATTENDED = frozenset({"rings", "approvers", "window", "until"})
+#: The fields that a dry run keeps: it starts at once, and reboots nothing.
+OF_DRY_RUN = ("name", "select", "exclude", "all")
 Names = Annotated[list[str] | None, typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")]
-Careful = Annotated[bool, typer.Option("--careful", help="Add a canary, bisection, second health check and report.")]
-Tags = Annotated[
-    list[str] | None,
-    typer.Option("--tag", help="Guests with this tag, a canary first; implies --careful.", rich_help_panel=MORE),
+Careful = Annotated[
+    bool, typer.Option("--careful", help="Run as a schedule does, with a second health check and report.")
 ]
-Quiet = Annotated[
+Preview = Annotated[bool, typer.Option("--preview", help="Only show the plan; start nothing.")]
+AsHost = Annotated[bool, typer.Option("--host", help=HOST_HELP, rich_help_panel=TARGETS)]
+IgnoreExclusion = Annotated[
+    bool, typer.Option("--ignore-exclusion", help="Patch an excluded guest this once.", rich_help_panel=TARGETS)
+]
+AcceptFailure = Annotated[
     bool,
-    typer.Option("--quiet", help="With --careful: print nothing unless a guest needs attention.", rich_help_panel=MORE),
+    typer.Option("--accept-failure", help="Accept a failure that an earlier patch caused.", rich_help_panel=SAFETY),
 ]
-Recheck = Annotated[
-    int | None,
-    duration(
-        f"With --careful: wait before the second health check ({careful.SCHEDULE['recheck_minutes']}m); 0 for none.",
-        unit="m",
-        high=MAX_RECHECK_MINUTES,
-        rich_help_panel=MORE,
+Window = Annotated[str, typer.Option(help="Run only in this maintenance window.", rich_help_panel=ROLLOUT)]
+Until = Annotated[str, typer.Option(help="Run only until this time (ISO 8601).", rich_help_panel=ROLLOUT)]
+PlanHash = Annotated[
+    str,
+    typer.Option(
+        "--plan", metavar="HASH", help="Only if the plan still has the hash of --preview.", rich_help_panel=ROLLOUT
     ),
 ]
-Rollback = Annotated[
-    str, choice(("auto", "never"), "Whether to roll back after a failed health check", rich_help_panel=MORE)
+Quiet = Annotated[
+    bool, typer.Option("--quiet", help="Print nothing unless a guest needs attention.", rich_help_panel=RESULT)
 ]
 
 
@@ -106,30 +77,24 @@ class _Manner:
     fail_on: str
 
 
-@shared_options.from_fields(patch_run.RawOptions, SHARED)
+@run_options.with_options
 def now(
     ctx: typer.Context,
     names: Names = None,
-    everything: Annotated[
-        bool, typer.Option("--all", help="All running guests, a canary first; implies --careful.")
-    ] = False,
-    tags: Tags = None,
-    exclude_guest: ExcludeGuest = None,
-    is_careful: Careful = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only check for updates, and list them.")] = False,
-    security_only: Annotated[bool, typer.Option("--security-only", help="Install only security updates.")] = False,
-    exclude: Annotated[list[str] | None, typer.Option(help="Packages to skip; repeatable.")] = None,
-    ignore_exclusion: IgnoreExclusion = False,
-    accept_loss: AcceptLoss = False,
+    preview: Preview = False,
     no_reboot: Annotated[bool, typer.Option("--no-reboot", help="Do not reboot, even if that is required.")] = False,
-    rollback: Rollback = "auto",
-    rehearse: Rehearse = False,
-    recheck: Recheck = None,
-    fail_on: Annotated[str, choice(FAILING, FAIL_ON_HELP, rich_help_panel=MORE)] = "",
-    host: Annotated[bool, typer.Option("--host", help=HOST_HELP, rich_help_panel=MORE)] = False,
+    is_careful: Careful = False,
     yes: Yes = False,
+    host: AsHost = False,
+    ignore_exclusion: IgnoreExclusion = False,
+    accept_loss: AcceptFailure = False,
+    window: Window = "",
+    until: Until = "",
+    plan_hash: PlanHash = "",
+    fail_on: Annotated[str, choice(FAILING, FAIL_ON_HELP, rich_help_panel=RESULT)] = "",
     quiet: Quiet = False,
-    no_wait: Annotated[bool, typer.Option("--no-wait", help=NO_WAIT_HELP, rich_help_panel=MORE)] = False,
+    no_wait: Annotated[bool, typer.Option("--no-wait", help=NO_WAIT_HELP, rich_help_panel=RESULT)] = False,
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
@@ -138,95 +103,112 @@ def now(
     After a confirmation, each guest gets a snapshot or backup and its updates. The guest is rolled back if the health
     check fails, and rebooted if an update requires a reboot.
     """
-    names, tags = patch_choice.split_values(names) or names or [], patch_choice.split_values(tags)
-    if sum(map(bool, (names, tags, everything))) != 1 or (host and not names):
-        raise SettingsError("Name the guests, as in 'nanny-ops patch 101', or give either --all or --tag TAG.")
-    if names and exclude_guest:
-        raise SettingsError("--exclude-guest is for --all and --tag; name only the guests that you want to patch.")
-    is_careful, manner = is_careful or not names, _Manner(yes, quiet, no_wait, as_json, fail_on)
-    _check_options(manner, is_careful=is_careful, dry_run=dry_run, accept_loss=accept_loss, recheck=recheck)
-    order, _, left_out = patch_run.parse(patch_run.RawOptions(exclude=exclude, exclude_guest=exclude_guest, **given))
-    policy = {field: order[field] for field in ("exclude", *SHARED.values())}
-    policy |= {"security_only": security_only, "rehearse": rehearse, "rollback": rollback}
-    if policy["dist_upgrade"] and policy["only"]:  # apt's own full upgrade may keep the named package back
-        policy["replace_packages"] = True
+    names, manner = patch_choice.split_values(names) or names or [], _Manner(yes, quiet, no_wait, as_json, fail_on)
+    own = {"window": window, "until": until, "plan_hash": plan_hash, "accept_loss": accept_loss}
+    request = run_options.to_terms(given) | {field: value for field, value in own.items() if value}
+    if no_reboot and request.setdefault("reboot", "never") != "never":
+        raise SettingsError(f"--no-reboot and --reboot {request['reboot']} contradict each other; keep one.")
+    _check_targets(names, request, host=host)
+    is_watched = bool(names) and not is_careful and not any(request.get(field) for field in UNATTENDED)
+    _check_manner(manner, request, asks=not (yes or dry_run or preview), is_watched=is_watched)
     with connect() as client:
         named = [find_target(client, name, host=host, ctx=ctx) for name in names]
-        found = list({target.label: target for target in named}.values())
-        guest_as_package.check(client, policy["exclude"], is_selection=not names, is_quiet=quiet)
-        if dry_run:
-            code = _look(client, found, _selection([], tags, left_out), policy, manner)
-        elif is_careful:
-            request = _selection(found, tags, left_out) | {"policy": policy | {"ignore_exclusion": ignore_exclusion}}
-            if recheck is not None:
-                request["recheck_minutes"] = recheck
-            code = _patch_carefully(client, request | {"reboot": "never"} if no_reboot else request, manner)
-        else:
-            guests = [one.guest for one in found]
-            policy |= exclusion_prompt.for_patch(guests, ignores=ignore_exclusion, may_ask=not yes)
-            request = _request(found, policy, reboots=not no_reboot) | {"accept_loss": accept_loss}
-            code = _patch(client, found, request, manner)
-    raise typer.Exit(code)
+        targets = list({target.label: target for target in named}.values())
+        guest_as_package.check(client, request["policy"].get("exclude", ()), is_selection=not names, is_quiet=quiet)
+        request |= _named(targets, request, is_watched=is_watched) if targets else {"name": _title(request["select"])}
+        request |= {"careful": True} | ({"by_hand": True} if is_watched else {})
+        request["policy"] |= {"ignore_exclusion": True} if ignore_exclusion else {}
+        if not (targets or quiet):
+            patch_choice.explain(request["select"], request["policy"], installs=not dry_run)
+        if preview:
+            rollout_view.show_plan(client.plan_rollout(_as_dry_run(request) if dry_run else request), as_json=as_json)
+            return
+        start = _look if dry_run else _patch if is_watched else _patch_unattended
+        raise typer.Exit(start(client, targets, request, manner))
 
 
-def _check_options(manner: _Manner, *, is_careful: bool, dry_run: bool, accept_loss: bool, recheck: int | None) -> None:
+def _check_targets(names: list[str], request: dict[str, Any], *, host: bool) -> None:
+    """Raise SettingsError unless the targets are given in exactly one way."""
+    select, everything = request["select"], request.get("all")
+    if names and (select or everything):
+        raise SettingsError(
+            f"'{printable(names[0])}' is not a command, and the name of a guest cannot be combined with --all or a "
+            "selection. Use 'nanny-ops patch GUEST', 'nanny-ops patch --all' or 'nanny-ops patch --tag TAG'."
+        )
+    # An empty value, as from an unset variable, must not widen the selection.
+    if not names and (host or bool(select) == bool(everything) or not all(select.values())):
+        raise SettingsError(
+            "Name the guests, as in 'nanny-ops patch 101', or give either --all or a selection such as --tag TAG."
+        )
+    if names and request["exclude"]:
+        raise SettingsError(
+            "--exclude-guest and the like are for --all and selections; name only the guests that you want to patch."
+        )
+
+
+def _check_manner(manner: _Manner, request: dict[str, Any], *, asks: bool, is_watched: bool) -> None:
     """Raise SettingsError for options that do not go together."""
-    if (manner.as_json or manner.quiet) and not (manner.yes or dry_run):
+    if asks and (manner.as_json or manner.quiet):
         option = "--json" if manner.as_json else "--quiet"
         raise SettingsError(f"{option} cannot ask for confirmation; add --yes or --dry-run.")
-    if manner.quiet and not is_careful:
-        raise SettingsError("--quiet requires --careful.")
-    if recheck is not None and not is_careful:
-        raise SettingsError("--recheck requires --careful.")
-    if is_careful and accept_loss:
+    if request.get("accept_loss") and not is_watched:
         raise SettingsError(
-            "--accept-failure cannot be combined with --careful; run 'nanny-ops patch GUEST --accept-failure'."
+            "--accept-failure cannot be combined with --careful or a selection; "
+            "run 'nanny-ops patch GUEST --accept-failure'."
         )
-    if is_careful and manner.fail_on:
+    if manner.fail_on and not is_watched:
         raise SettingsError(
-            "--fail-on cannot be combined with --careful, which fails whenever a guest needs attention."
+            "--fail-on cannot be combined with --careful or a selection, which fail whenever a guest needs attention."
         )
 
 
-def _selection(targets: list[Target], tags: list[str], left_out: dict[str, Any]) -> dict[str, Any]:
-    """Return the name and the selection of a rollout of these guests, of those with the tags, or else of all."""
-    if tags:
-        return {"name": f"tag {', '.join(tags)}"[:128], "select": {"tags": tags}, "exclude": left_out}
-    if not targets:
-        return {"name": "all guests", "select": {}, "all": True, "exclude": left_out}
-    guests = [target.guest for target in targets if target.guest]
-    if len(guests) < len(targets):
+def _title(select: dict[str, Any]) -> str:
+    """Return the name of a run of a selection, such as ``tag web, db``."""
+    if not select:
+        return "all guests"
+    parts = []
+    for field, value in select.items():
+        noun = {"os": "os", "updates": "updates", "names": "guest", "vmids": "guest", "ranges": "guest"}.get(field)
+        parts.append(f"{noun or field[:-1]} {value if isinstance(value, str) else ', '.join(map(str, value))}")
+    return "; ".join(parts)[:128]
+
+
+def _named(targets: list[Target], request: dict[str, Any], *, is_watched: bool) -> dict[str, Any]:
+    """Return the name and the selection of a run of these targets. Raises SettingsError for what a host cannot get."""
+    name, guests = ", ".join(target.name for target in targets)[:128], [one.guest for one in targets if one.guest]
+    if len(guests) == len(targets):
+        return {"name": name, "select": {"guest_ids": sorted(guest["id"] for guest in guests)}}
+    if len(targets) > 1:
+        raise SettingsError("Name several guests, or one host. 'nanny-ops node patch' patches several nodes.")
+    if not is_watched:
         raise SettingsError("--careful is for guests, since a host has no snapshot. Use 'nanny-ops node patch NODE'.")
-    return {
-        "name": ", ".join(target.name for target in targets)[:128],
-        "select": {"guest_ids": _distinct(guests, "id")},
-    }
+    if request.get("reboot", "never") != "never":
+        raise SettingsError("A reboot would stop the guests of a node. 'nanny-ops node patch NODE' moves them first.")
+    return {"name": name, "select": {"agents": [targets[0].agent_id]}}
 
 
-def _look(
-    client: Client, targets: list[Target], selection: dict[str, Any], policy: dict[str, Any], manner: _Manner
-) -> int:
-    """Make a dry run of the targets, or else of the selection, and return the exit code."""
+def _as_dry_run(request: dict[str, Any]) -> dict[str, Any]:
+    kept = {field: request[field] for field in OF_DRY_RUN if field in request}
+    return kept | {"policy": request["policy"] | {"mode": "dry-run"}, "by_hand": True}
+
+
+def _look(client: Client, targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
+    """Make a dry run in place of the requested patch, and return the exit code."""
     if targets:
-        request = _request(targets, policy | DRY_RUN, reboots=False)
-        _plan(client, request, len(targets))
-    else:
-        request = selection | {"policy": policy | DRY_RUN, "by_hand": True}
-        request["rings"] = [careful.ring_by_hand(MAX_TARGETS)]
-    ended = _run(client, request, manner, DOING | {"patch": CHECKING})
-    if ended is None:
+        _plan(client, _as_dry_run(request), len(targets))
+    if (rollout := _start(client, _as_dry_run(request), manner)) is None:
         return exit_codes.DONE
-    if manner.as_json:
-        return _report(client, targets, ended, manner, policy)
+    _, ended = _follow(client, rollout, DOING | {"patch": CHECKING}, quiet=manner.quiet)
+    if manner.as_json or manner.quiet:
+        return _report(client, targets, ended, manner, request["policy"])
     lines = exclusion_prompt.describe([target.guest for target in targets])
     if lines:
-        policy = policy | {"ignore_exclusion": True}
-    patch = _request(targets, policy, reboots=False) if targets else request | {"policy": policy | {"mode": "apply"}}
+        request["policy"]["ignore_exclusion"] = True
     plan = None  # a dry run also lists suspects, and only the plan of the patch shows which it would leave
     with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused
-        plan = client.plan_rollout(patch)
+        plan = client.plan_rollout(request)
         lines += [*plan_words.left_updates(plan), *_how_to_install(plan)]
-    code = _report(client, targets, ended, manner, policy, plan)
+    code = _report(client, targets, ended, manner, request["policy"], plan)
     if targets:
         print_lines(lines, err=True)
     return code
@@ -234,60 +216,67 @@ def _look(
 
 def _patch(client: Client, targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
     """Patch while somebody watches, and return the exit code."""
+    policy, guests = request["policy"], [target.guest for target in targets]
+    policy |= exclusion_prompt.for_patch(guests, ignores="ignore_exclusion" in policy, may_ask=not manner.yes)
     plan = _plan(client, request, len(targets))
-    _confirm(plan, targets, yes=manner.yes)
-    ended = _run(client, request, manner, DOING)
-    if ended is None:
+    if not manner.quiet:
+        _describe(plan, targets[0], asks=not manner.yes)
+    _confirm(f"Patch {plan_words.join(target.label for target in targets)} now?", yes=manner.yes)
+    if (rollout := _start(client, request, manner)) is None:
         return exit_codes.DONE
-    code = _report(client, targets, ended, manner, request["policy"])
-    if not manner.as_json:
-        print_lines(_repairs(plan, ended, accepts_loss=request["accept_loss"]))
+    rollout, ended = _follow(client, rollout, DOING, quiet=manner.quiet)
+    code = _report(client, targets, ended, manner, policy)
+    if not manner.as_json and (code or not manner.quiet):
+        print_lines(_repairs(plan, ended, accepts_loss="accept_loss" in request))
+    if rollout.needs_attention and not code:
+        print_lines([f"Something needs attention; see 'nanny-ops report {shortened(rollout.id)}'."], err=True)
+        return patch_wait.WARNED
     return code
 
 
-def _patch_carefully(client: Client, request: dict[str, Any], manner: _Manner) -> int:
-    rollout = patch_careful.start(client, request, yes=manner.yes, quiet=manner.quiet)
-    if not manner.no_wait:
-        return patch_careful.finish(client, rollout, quiet=manner.quiet, as_json=manner.as_json)
-    if manner.as_json or not manner.quiet:
-        _show_started(rollout, as_json=manner.as_json)
-    return exit_codes.DONE
+def _patch_unattended(client: Client, _targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
+    """Patch as a schedule does, print the report, and return the exit code."""
+    plan = client.plan_rollout(request)
+    warn(*plan.unmatched)  # also if quiet: a misspelt tag leaves guests unpatched, and no report names them
+    if not manner.quiet:
+        lines = [*plan_words.brief(plan), *plan_words.planned_snapshots(plan)]
+        print_lines(lines, err=True)
+        warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
+    _confirm("Patch now?", yes=manner.yes)
+    rollout = _start(client, request, manner)
+    if rollout is None:
+        return exit_codes.DONE
+    if rollout.state == "awaiting_approval" and not manner.quiet:
+        print_lines([f"Waiting for approval: nanny-ops rollout approve {shortened(rollout.id)}"], err=True)
+    with patch_wait.report_if_interrupted(f"nanny-ops report {shortened(rollout.id)}"):
+        for _ in client.watch("orders", rollout.id):
+            shown, rollout = rollout.reason, client.rollout(rollout.id)
+            if rollout.state in SETTLED_STATES:
+                break
+            if rollout.reason != shown and not manner.quiet:
+                print_lines([rollout.reason], err=True)
+        report = client.report(rollout.id)
+    if manner.as_json:
+        show_one(asdict(report), as_json=True)
+    elif report.needs_attention or not manner.quiet:
+        show_report(report, client.url)
+    return exit_codes.FAILED if report.needs_attention else exit_codes.DONE
 
 
-def _run(client: Client, request: dict[str, Any], manner: _Manner, doing: dict[str, str]) -> list[RolloutTarget] | None:
-    """Start a rollout, and return its targets at its end; None if the command does not wait."""
+def _start(client: Client, request: dict[str, Any], manner: _Manner) -> Rollout | None:
+    """Start a rollout, and return it; if the command does not wait, print it instead."""
     rollout = client.start_rollout(request, key=str(uuid.uuid4()))
     if manner.fail_on or not manner.no_wait:
-        return _follow(client, rollout.id, sum(rollout.counts.values()), doing)
-    _show_started(rollout, as_json=manner.as_json)
+        return rollout
+    if manner.as_json:
+        show_one(asdict(rollout), as_json=True)
+    elif not manner.quiet:
+        typer.echo(rollout.id)
     return None
 
 
-def _show_started(rollout: Rollout, *, as_json: bool) -> None:
-    if as_json:
-        show_one(asdict(rollout), as_json=True)
-    else:
-        typer.echo(rollout.id)
-
-
-def _request(targets: list[Target], policy: dict[str, Any], *, reboots: bool) -> dict[str, Any]:
-    guests = [target.guest for target in targets if target.guest]
-    select: dict[str, Any] = {"agents": [targets[0].agent_id]}
-    if len(targets) > 1 and len(guests) < len(targets):
-        raise SettingsError("Name several guests, or one host. 'nanny-ops node patch' patches several nodes.")
-    if guests:  # not by their agents: the one that reports a guest may be that of another node
-        select = {"vmids": _distinct(guests, "vmid"), "nodes": _distinct(guests, "node")}
-        select |= {"clusters": _distinct(guests, "cluster")} if all(guest["cluster"] for guest in guests) else {}
-    names = [target.name for target in targets]
-    return careful.by_hand(names, select, policy, reboots=reboots and bool(guests))  # a node's would stop its guests
-
-
-def _distinct(guests: list[dict[str, Any]], field: str) -> list[Any]:
-    return sorted({guest[field] for guest in guests})
-
-
 def _plan(client: Client, request: dict[str, Any], count: int) -> RolloutPlan:
-    """Return the plan. Raises Conflict unless it has the ``count`` targets that were named, and no other."""
+    """Return the plan. Raises Conflict unless it has the ``count`` targets that were named."""
     try:
         plan = client.plan_rollout(request)
     except ValidationFailed as error:
@@ -296,10 +285,7 @@ def _plan(client: Client, request: dict[str, Any], count: int) -> RolloutPlan:
         warnings, left_out = error.details.get("warnings", []), error.details.get("left_out")
         reasons = [*warnings, _why_not(left_out)] if left_out else warnings
         raise Conflict(" ".join(reasons) or error.problem) from error
-    planned = sum(len(ring.targets) for ring in plan.rings)
-    if planned > count or (count > 1 and planned + len(plan.skipped) > count):
-        raise Conflict("Other nodes have guests with these numbers; add --careful, which tells them apart.")
-    if planned < count:
+    if sum(len(ring.targets) for ring in plan.rings) < count:
         raise Conflict(" ".join([*(_why_not(asdict(item)) for item in plan.skipped), "Nothing was changed."]))
     return plan
 
@@ -312,10 +298,9 @@ def _why_not(left_out: dict[str, Any]) -> str:
     return f"{left_out['name']} is skipped: {reason}"
 
 
-def _confirm(plan: RolloutPlan, targets: list[Target], *, yes: bool) -> None:
-    """Describe a plan, and exit unless the admin agrees to it."""
-    _describe(plan, targets[0], asks=not yes)
-    if not (yes or prompt.confirm(f"Patch {plan_words.join(target.label for target in targets)} now?")):
+def _confirm(question: str, *, yes: bool) -> None:
+    """Exit unless the admin agrees."""
+    if not (yes or prompt.confirm(question)):
         typer.echo("Nothing was changed.", err=True)
         raise typer.Exit(exit_codes.FAILED)
 
@@ -353,22 +338,25 @@ def _held_back(plan: RolloutPlan | None, ended: RolloutTarget) -> list[str]:
     return []
 
 
-def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) -> list[RolloutTarget]:
-    """Print each step until the rollout ends or stops, and return its targets."""
+def _follow(
+    client: Client, rollout: Rollout, doing: dict[str, str], *, quiet: bool
+) -> tuple[Rollout, list[RolloutTarget]]:
+    """Print each step until the rollout ends or stops, and return it with its targets."""
+    rollout_id, count = rollout.id, sum(rollout.counts.values())
     shown: dict[tuple[str, str | None], str] = {}
     with patch_wait.report_if_interrupted(f"nanny-ops report {shortened(rollout_id)}"):
         for _ in client.watch("orders", rollout_id):
-            state = client.rollout(rollout_id).state
-            for target in client.rollout_targets(rollout_id, count):
+            rollout = client.rollout(rollout_id)
+            for target in () if quiet else client.rollout_targets(rollout_id, count):
                 is_check = target.step == "patch" and target.orders.get("check", "") == target.orders.get("patch")
                 running = CHECKING if is_check else doing[target.step]
                 line = {"running": running, "pending": target.reason}.get(target.state, "")
                 if line and line != shown.get((target.target, target.node)):
                     typer.echo(printable(f"{target.name}: {line}" if count > 1 else line), err=True)
                     shown[target.target, target.node] = line
-            if state in SETTLED_STATES:
+            if rollout.state in SETTLED_STATES:
                 break
-        return client.rollout_targets(rollout_id, count, records="true")
+        return rollout, client.rollout_targets(rollout_id, count, records="true")
 
 
 def _report(
@@ -379,13 +367,15 @@ def _report(
     policy: dict[str, Any],
     next_patch: RolloutPlan | None = None,
 ) -> int:
-    """Print how each target ended, and return the highest exit code of ``patch run --wait``."""
+    """Print how each target ended, and return the highest of their exit codes."""
     results = [(one, client.patch(one.orders["patch"]) if "patch" in one.orders else None) for one in ended]
     rows = [{**asdict(one), "order": order and asdict(order)} for one, order in results]
     if not manner.as_json:
         for one, order in results:
+            if manner.quiet and not _worst_code(one, order, manner.fail_on):
+                continue
             patch_result.show_target(_label(targets, one), one, order, _held_back(next_patch, one))
-            warn(*_not_included(order, policy["include_held"]))
+            warn(*_not_included(order, policy.get("include_held", [])))
             if one.condition and one.condition.state == "regressed":
                 warn(f"{one.name} {one.condition.words}; 'nanny-ops status' shows the failure.")
             if order and order.report and order.report.regression_check:
@@ -453,7 +443,12 @@ def _label(targets: list[Target], ended: RolloutTarget) -> str:
 
 
 def _code(ended: RolloutTarget, order: PatchOperation | None) -> int:
+    if ended.is_left_broken:
+        return patch_wait.DAMAGED
     if ended.state == "succeeded":
+        search = ended.verdict and ended.verdict.search
+        if search and (search.rollbacks or search.held):  # it works, but an update has broken it
+            return patch_wait.ROLLED_BACK if search.rollbacks else patch_wait.PARTIAL
         return patch_wait.PARTIAL if order is not None and patch_wait.has_failed_updates(order) else exit_codes.DONE
     if ended.outcome is None or ended.outcome in GOOD:  # it was skipped, or stopped between two steps
         return patch_wait.NOT_STARTED if order is None else patch_wait.UNKNOWN

@@ -193,7 +193,7 @@ def _waiting(client: Client, target: Target) -> PatchOperation:
         if order.repair_wait is not None:
             return order
         if order.release_upgrade is not None:
-            raise Conflict(f"The upgrade of {target.label} is running; 'nanny-ops patch watch {order.id}' follows it.")
+            raise Conflict(f"The upgrade of {target.label} is running; 'nanny-ops task watch {order.id}' follows it.")
     raise Conflict(
         f"No upgrade of {target.label} waits for a repair. "
         f"To undo one that has ended, use 'nanny-ops snapshot rollback {vmid}'."

@@ -1,19 +1,14 @@
 """``nanny-ops rollout``: patch many targets ring by ring."""
 
-import uuid
 from dataclasses import asdict
-from typing import Annotated, Any, get_args
+from typing import Annotated, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import format_counts, repair_note
-from nanny_ops.cli.operator.patching.patch_run import EVERY_KIND, Careful
 from nanny_ops.cli.operator.rollouts import rollout_view
-from nanny_ops.cli.operator.rollouts.rollout_terms import PANEL, to_terms, with_terms
-from nanny_ops.cli.operator.support import guest_as_package
-from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
-from nanny_ops.cli.operator.support.command_group import Noun, typed_options
+from nanny_ops.cli.operator.support.choice import choice
+from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import BY_NAME, id_argument
 from nanny_ops.cli.terminal import exit_code as exit_codes
@@ -21,7 +16,6 @@ from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, in_order, is_piped, show
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
 
 app = Noun("Follow, approve and stop staged rollouts.\n\nA schedule or 'nanny-ops patch' starts them.")
@@ -42,82 +36,8 @@ ACTIONS: dict[RolloutAction, str] = {
     "abort": "End a rollout permanently; running tasks finish.",
 }
 Key = Annotated[str, id_argument("ROLLOUT", "rollouts", text=BY_NAME)]
-Title = Annotated[str, typer.Argument(metavar="NAME", help="A name for the rollout, shown in lists.")]
-Window = Annotated[str, typer.Option(help="Run only in this maintenance window.")]
-Until = Annotated[str, typer.Option(help="Run only until this time (ISO 8601).", rich_help_panel=PANEL)]
-Hash = Annotated[
-    str, typer.Option("--plan", metavar="HASH", help="Only if the plan still has this hash.", rich_help_panel=PANEL)
-]
+Hash = Annotated[str, typer.Option("--plan", metavar="HASH", help="Only if the plan still has this hash.")]
 Watch = Annotated[bool, typer.Option("--watch", help="Follow it until it ends or halts.")]
-
-
-@app.command("plan")
-@with_terms
-def plan(
-    context: typer.Context,
-    title: Title = "",
-    careful: Careful = False,
-    window: Window = "",
-    until: Until = "",
-    as_json: AsJson = False,
-    **given: Any,
-) -> None:
-    """Show what 'rollout start' would do with the same options."""
-    request = _terms(given) | {"name": title, "window": window, "until": until}
-    with connect() as client:
-        request = _completed(client, request, context, careful=careful)
-        rollout_view.show_plan(client.plan_rollout(request), as_json=as_json)
-
-
-@app.command("start")
-@with_terms
-def start(
-    context: typer.Context,
-    title: Title = "",
-    careful: Careful = False,
-    window: Window = "",
-    until: Until = "",
-    plan_hash: Hash = "",
-    watch: Watch = False,
-    fail_on: Annotated[str, choice(FAILING, FAIL_ON_HELP, rich_help_panel=PANEL)] = "",
-    as_json: AsJson = False,
-    **given: Any,
-) -> None:
-    """Start a staged rollout that scans for updates; --careful installs them with canary, snapshot and rollback."""
-    request = _terms(given) | {"name": title, "window": window, "until": until}
-    with connect() as client:
-        request = _completed(client, request, context, careful=careful) | {"plan_hash": plan_hash}
-        started = client.start_rollout(request, key=str(uuid.uuid4()))
-        if not as_json:
-            rollout_view.print_warnings(client.rollout_plan(started.id))
-            if watch or fail_on:
-                typer.echo(f"{started.id} has started.")
-        _report(client, started, watch=watch, as_json=as_json, fail_on=fail_on)
-
-
-def _terms(given: dict[str, Any]) -> dict[str, Any]:
-    terms = to_terms(given)
-    if terms["select"] or terms["all"]:
-        return terms
-    if not given["cve"]:
-        raise SettingsError("Select the targets with --guest, --tag, --node or the like, or give --all.")
-    return terms | {"select": EVERY_KIND}
-
-
-def _completed(client: Client, request: dict[str, Any], context: typer.Context, *, careful: bool) -> dict[str, Any]:
-    """Return a request with the careful defaults if they are wanted; say on stderr what it lacks and means."""
-    guest_as_package.check(client, request["policy"]["exclude"], is_selection=True)
-    if careful:
-        typed = typed_options(context)
-        policy = patch_choice.for_careful(request["policy"], typed)
-        request = careful_defaults.terms(patch_choice.for_careful(request, typed) | {"policy": policy})
-        may_reboot_host = "reboot" in request and "reboot" not in typed and "host" in request["select"].get("kinds", ())
-        if may_reboot_host and client.plan_rollout(request | {"reboot": "never"}).has_host():
-            typer.echo("A host is among the targets, so nothing is rebooted unless you give --reboot.", err=True)
-            request["reboot"] = "never"
-    patch_choice.warn_if_unprotected(request["policy"], "" if careful else "--careful")
-    patch_choice.explain(request["select"], request["policy"])
-    return request
 
 
 @app.command("list")
@@ -191,9 +111,9 @@ def approve(rollout: Key, plan_hash: Hash = "", watch: Watch = False, as_json: A
         _report(client, client.approve_rollout(rollout, plan_hash), watch=watch, as_json=as_json)
 
 
-def _report(client: Client, rollout: Rollout, *, watch: bool, as_json: bool, fail_on: str = "") -> None:
-    if watch or fail_on:
-        rollout_view.follow(client, rollout, as_json=as_json, fail_on=fail_on)
+def _report(client: Client, rollout: Rollout, *, watch: bool, as_json: bool) -> None:
+    if watch:
+        rollout_view.follow(client, rollout, as_json=as_json)
     else:
         rollout_view.show_state(rollout, as_json=as_json)
 

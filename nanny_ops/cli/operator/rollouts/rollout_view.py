@@ -15,7 +15,6 @@ from nanny_ops.cli.operator.patching.patch_batch import (
     split_skipped,
     warn_of_repairs,
 )
-from nanny_ops.cli.operator.support.choice import FAILING
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import (
     Column,
@@ -113,13 +112,6 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
         else "none in the next windows",
     }
     show_one(summary, as_json=False)
-
-
-def print_warnings(plan: RolloutPlan) -> None:
-    """Print on stderr what is not expected to work in a rollout that has been started."""
-    warn(*plan.unmatched)
-    for text, names in plan.warnings(brief=True).items():
-        typer.echo(printable(f"Warning: {join_first(names, MAX_NAMED)}: {text}"), err=True)
 
 
 def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
@@ -255,7 +247,7 @@ def _reason(target: RolloutTarget) -> str:
     return " ".join(verdict.lines()) if verdict and (verdict.breakage or verdict.marks()) else target.reason
 
 
-def follow(client: Client, rollout: Rollout, *, as_json: bool, fail_on: str = "") -> None:
+def follow(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     """Print each change until the rollout ends or halts.
 
     The exit code is 1 unless every target succeeded; that of a careful rollout is 1 if anything needs attention.
@@ -282,7 +274,7 @@ def follow(client: Client, rollout: Rollout, *, as_json: bool, fail_on: str = ""
         _show_end(client, rollout)
     warn_of_repairs(rollout.to_repair)
     has_failed = rollout.needs_attention if rollout.request.careful else rollout.outcome != "ok"
-    if has_failed or any(level in rollout.verdict_counts for level in FAILING.get(fail_on, ())):
+    if has_failed:
         raise typer.Exit(exit_codes.FAILED)
 
 

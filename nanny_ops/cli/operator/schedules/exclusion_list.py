@@ -9,8 +9,6 @@ _NUMBERS = ("vmids", "guest_ids", "ranges")
 #: By option, the part of a definition and the fields in it that make up the option's list.
 LISTS = {
     "exclude_guest": ("exclude", (*_NUMBERS, "names")),
-    "exclude_vmid": ("exclude", _NUMBERS),
-    "exclude_name": ("exclude", ("names",)),
     "exclude_tag": ("exclude", ("tags",)),
     "exclude_pool": ("exclude", ("pools",)),
     "exclude_node": ("exclude", ("nodes",)),

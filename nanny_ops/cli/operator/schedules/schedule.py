@@ -11,8 +11,8 @@ import typer
 
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.patching import patch_choice
+from nanny_ops.cli.operator.patching.run_options import with_options
 from nanny_ops.cli.operator.rollouts import rollout_view
-from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.operator.schedules import (
     dry_run_option,
     exclusion_list,
@@ -101,7 +101,7 @@ CHANGE_OPTIONS = schedule_help.EVERYDAY | {
 
 
 @app.command("add", cls=schedule_help.with_examples(ADD_EXAMPLES))
-@with_terms
+@with_options
 def add(
     context: typer.Context,
     schedule: Name,
@@ -135,10 +135,9 @@ def add(
     if bool(window) == bool(start):
         raise SettingsError("Give either a time, as in 'nanny-ops schedule add all-guests sat 02:00', or --window.")
     typed, is_careful = typed_options(context), bool(start) if careful is None else careful
-    given["apply"] = apply
     terms = careful_defaults.schedule if is_careful else careful_defaults.plain_schedule
     request = terms(
-        (schedule_option.given_terms(typed) if is_careful else schedule_option.plain_terms(given, typed))
+        schedule_option.given_terms(typed if is_careful else {"apply": apply, **typed})
         | _without_none(name=name, description=description, offline=offline)
         | {"maintenance": schedule_option.to_maintenance(None, typed)}
     )
@@ -146,9 +145,9 @@ def add(
     if not (request.get("select") or request.get("all")):
         raise SettingsError("Select the targets with --guest, --tag, --node or the like, or give --all.")
     if request["maintenance"] is None:
-        if not (only_preview or start or is_careful):  # a preview begins with it
-            patch_choice.warn_if_unprotected(request["policy"])
-        patch_choice.explain(request.get("select", {}), to_terms(given)["policy"] | request["policy"])
+        patch_choice.explain(
+            request.get("select", {}), request["policy"], installs=request["policy"]["mode"] == "apply"
+        )
     if not (only_preview or as_json):
         dry_run_option.confirm(context)
     with connect() as client:
@@ -184,7 +183,7 @@ def preview(schedule: Name, as_json: AsJson = False) -> None:
 
 
 @app.command("change", cls=schedule_help.with_examples(CHANGE_EXAMPLES, CHANGE_OPTIONS))
-@with_terms
+@with_options
 def change(
     context: typer.Context,
     schedule: Name,
@@ -237,8 +236,6 @@ def change(
             schedule_option.apply_terms(request, typed, reset)  # what is typed goes before a default
             request["maintenance"] = schedule_option.to_maintenance(request["maintenance"], typed, reset)
         request |= _new_when(old, window or "", time or "", length, time_zone)
-        if request["maintenance"] is None and not only_preview:
-            patch_choice.warn_if_unprotected(request["policy"])
         changed = client.replace_schedule(stored.id, request, dry=only_preview)
     if only_preview:
         schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)

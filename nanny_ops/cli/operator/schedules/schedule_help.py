@@ -19,7 +19,7 @@ EVERYDAY = {
     "--time-zone ZONE": "Such as Europe/Berlin; by default that of the nodes.",
     "--preview": "Only show what would happen; store nothing.",
 }
-#: By parameter. The options are shared with ``rollout start``, whose defaults are not those of most schedules.
+#: By parameter.
 _CAREFUL = careful.POLICY | careful.ROLLOUT | careful.SCHEDULE | {"recheck": f"{careful.SCHEDULE['recheck_minutes']}m"}
 
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from nanny_ops.cli.operator.rollouts.rollout_terms import LEFT_OUT, Terms, to_terms
+from nanny_ops.cli.operator.patching.run_options import NAMES, fields_of, to_terms
 from nanny_ops.cli.operator.schedules import exclusion_list
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.time_of_day import with_24_hours
@@ -12,9 +12,6 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 
 _DRAIN = {name.removesuffix("_seconds"): name for name in vars(MaintenanceOptions())} | {"max_wait": "wait_seconds"}
-#: Valid values for the options that do not take "1"; see :func:`_fields_of`.
-_SAMPLES = {"ring": ["1%"], "probe": ["services"], "vmid": ["1", "1-2"], "exclude_vmid": ["1", "1-2"]}
-_SAMPLES |= {"guest": ["1", "1-2", "a"], "exclude_guest": ["1", "1-2", "a"]}
 _NESTED = ("policy", "select", "exclude")
 #: The name of a schedule that is given only a time.
 DEFAULT_NAME = "patch-night"
@@ -50,14 +47,6 @@ def given_terms(typed: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in request.items() if value != {}}
 
 
-def plain_terms(given: dict[str, Any], typed: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of all options; a maintenance has a default of its own for ``halt_on``."""
-    request = to_terms(given)
-    if typed.get("maintenance") and "halt_on" not in typed:
-        del request["halt_on"]
-    return request
-
-
 def to_maintenance(
     old: Mapping[str, Any] | None, typed: Mapping[str, Any], unset: Collection[str] = ()
 ) -> dict[str, Any] | None:
@@ -77,18 +66,21 @@ def to_maintenance(
 
 def can_unset(option: str) -> bool:
     """Return whether an option has a default to return to."""
-    return option in _DRAIN or (hasattr(Terms, option) and option not in LEFT_OUT)
+    return option in _DRAIN or option in NAMES
 
 
 def apply_terms(request: dict[str, Any], typed: Mapping[str, Any], unset: Iterable[str]) -> None:
     """Give the ``unset`` options their default, and set the typed ones; an exclusion is added to its list."""
     added = {option: value for option, value in typed.items() if option in exclusion_list.LISTS}
     typed = {option: value for option, value in typed.items() if option not in added}
-    options = {option for option in (*typed, *unset) if hasattr(Terms, option)}
+    options = {option for option in (*typed, *unset) if option in NAMES}
     new = _flatten(to_terms({option: value for option, value in typed.items() if option in options}))
     # Two options share the list of hooks.
-    new["policy", "hooks"] += [hook for hook in request["policy"]["hooks"] if f"{hook['stage']}_hook" not in options]
-    for part, name in {field for option in options for field in _fields_of(option)}:
+    kept = [hook for hook in request["policy"]["hooks"] if f"{hook['stage']}_hook" not in options]
+    new["policy", "hooks"] = [*new.get(("policy", "hooks"), ()), *kept]
+    if "apply" in typed:
+        request["policy"]["mode"] = "apply" if typed["apply"] else "dry-run"
+    for part, name in {field for option in options for field in fields_of(option)}:
         holder = request[part] if part else request
         holder.pop(name, None)
         if name == "vmids" and holder.get("guest_ids"):  # the option replaces all guests that were given by number
@@ -97,14 +89,6 @@ def apply_terms(request: dict[str, Any], typed: Mapping[str, Any], unset: Iterab
             holder[name] = new[part, name]
     for option in added:
         exclusion_list.add(request, option, to_terms(added))
-
-
-def _fields_of(option: str) -> set[tuple[str, str]]:
-    """Return the fields that an option sets: those that change with it, so that no second table lists them."""
-    default = getattr(Terms(), option)
-    other = default ^ 1 if isinstance(default, int) else "1" if isinstance(default, str) else ["1"]
-    defaults, changed = _flatten(to_terms({})), _flatten(to_terms({option: _SAMPLES.get(option, other)}))
-    return {field for field, value in changed.items() if value != defaults.get(field)}
 
 
 def _flatten(terms: Mapping[str, Any]) -> dict[tuple[str, str], Any]:

@@ -169,8 +169,10 @@ def with_default(
             page.write_usage(ctx.command_path, "COMMAND [ARGS]...", prefix="   or: ")
             self.format_help_text(ctx, page)
             _write_section(groups.pop("Options"), ctx, page, "Options")
-            if groups:
-                _write_names(groups, page)
+            named = copy.deepcopy(page)
+            _write_names(groups, named)
+            if groups and named.getvalue().count("\n") <= SCREEN - 2:  # the commands need two lines
+                page = named
             whole = copy.deepcopy(page)
             self.format_commands(ctx, whole)
             if whole.getvalue().count("\n") <= SCREEN:
@@ -392,6 +394,7 @@ def _help_forms(groups: Groups) -> Iterator[tuple[Groups, Groups]]:
     output = [option for option in common["Options"] if option.name in DISPLAY_OPTIONS]
     if output:
         yield {"Options": [option for option in common["Options"] if option not in output]}, others | {"Output": output}
+    yield common, {}
 
 
 def _help_page(explained: Groups, named: Groups, ctx: Any, head: Any) -> Any:

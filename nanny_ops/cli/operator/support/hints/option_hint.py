@@ -39,11 +39,10 @@ ARGUMENT, ANY_OPTION = "ARGUMENT", "--*"
 #: By command: what people try with it, and what to type instead.
 MISPLACED = {
     "patch now": {
-        **dict.fromkeys(("--guest", "--vmid"), "Name guests without an option, as in 'nanny-ops patch 101 102'."),
-        **dict.fromkeys(("--apply", "--watch"), "It installs and waits; leave the option out."),
+        "--vmid": "Name guests without an option, as in 'nanny-ops patch 101 102'.",
+        **dict.fromkeys(("--apply", "--watch", "--wait"), "It installs and waits; leave the option out."),
         **dict.fromkeys(("--at", "--when", "--later", "--time"), _FOR_LATER),
     },
-    "patch run": {ARGUMENT: "Name a guest with --guest, or leave out 'run', as in 'nanny-ops patch 101'."},
     "report": dict.fromkeys(
         ("--last", "--count", "--tail", "-n", "--all", "--previous"),
         "'nanny-ops report --list' lists the reports, and 'nanny-ops report ID' shows one; --last-run is the last run.",

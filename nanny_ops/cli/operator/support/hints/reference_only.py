@@ -6,9 +6,6 @@ from nanny_ops.cli.operator.support.hints.typed_line import path_of
 
 #: Each with the way that is taught.
 COMMANDS = {
-    "patch run": "patch GUEST",
-    "rollout start": "patch --all",
-    "rollout plan": "patch --all --dry-run",
     "task run": "patch GUEST",
 }
 #: Further names of options. A whole option is left out by its ``hidden``.

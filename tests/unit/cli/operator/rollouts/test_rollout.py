@@ -6,8 +6,8 @@ import pytest
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.patching.run_options import parse_ring
 from nanny_ops.cli.operator.rollouts import rollout
-from nanny_ops.cli.operator.rollouts.rollout_terms import parse_ring
 from nanny_ops.errors import SettingsError
 
 

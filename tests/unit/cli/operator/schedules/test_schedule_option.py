@@ -1,6 +1,7 @@
 """``schedule change`` touches only the fields of the options that it is given."""
 
 from nanny_ops.cli.operator.rollouts.rollout_terms import Terms, to_terms
+
 from nanny_ops.cli.operator.schedules.schedule_option import apply_terms, can_unset
 
 GIVEN = {"apply": True, "vmid": ["100", "200-299"], "pre_hook": ["stop"], "post_hook": ["start"], "ring": ["50%"]}

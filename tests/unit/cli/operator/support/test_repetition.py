@@ -11,8 +11,8 @@ from typer.testing import CliRunner
 from nanny_ops.cli.node import main as node
 from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.patching.run_options import parse_ring
 from nanny_ops.cli.operator.playbooks import playbook
-from nanny_ops.cli.operator.rollouts.rollout_terms import parse_ring
 from nanny_ops.errors import SettingsError
 from nanny_ops.helper import app as helper
 from tools.command_reference import agent_commands, commands
