@@ -12,7 +12,7 @@ from nanny_ops.protocol.kernel_trial import KernelTrial, KernelTrialOutlook
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Word
 from nanny_ops.protocol.rollout import RebootRule
-from nanny_ops.protocol.verdict import HaltOn, TargetVerdict
+from nanny_ops.protocol.verdict import TargetVerdict
 
 MaintenanceState = Literal["running", "paused", "halted", "aborting", "completed", "aborted", "failed"]
 MaintenanceAction = Literal["pause", "resume", "abort"]
@@ -34,7 +34,7 @@ class MaintenanceOptions:
     restart_containers: bool = False
     #: Allow disks on local storage to be copied to another node and back.
     with_local_disks: bool = False
-    #: Remove the snapshot of a patch early if it blocks the migration of a healthy guest; ``careful`` sets this.
+    #: Remove the snapshot of a patch early if it blocks the migration of a healthy guest; a schedule sets this.
     remove_snapshots: bool = False
     #: Let guests that cannot move stay; a reboot stops them, and they are started again.
     allow_downtime: bool = False
@@ -64,9 +64,6 @@ class MaintenanceRequest(MaintenanceOptions):
     #: Nothing starts that is expected to end after this time, in ISO 8601.
     until: Annotated[str, MaxLen(64)] = ""
     team_id: Annotated[str, MaxLen(64)] = ""
-    #: With ``verdict`` it halts at a node that is degraded or unknown after its patch, whatever the outcome. With
-    #: ``outcome`` such a node is rebooted, and the next one follows.
-    halt_on: HaltOn = "verdict"
 
 
 @dataclass(frozen=True, kw_only=True)

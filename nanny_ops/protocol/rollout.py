@@ -14,7 +14,7 @@ from nanny_ops.protocol.patch_order import DECLARED, UntestedRule
 from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.updater import as_package as application_name
-from nanny_ops.protocol.verdict import HaltOn, TargetVerdict
+from nanny_ops.protocol.verdict import TargetVerdict
 
 RebootRule = Literal["never", "if-required", "always"]
 Versions = Literal["newest", "tested"]
@@ -100,8 +100,6 @@ class RolloutTerms:
     if_untested: UntestedRule = "install"
     #: Hours since a check first saw a version until it is installed; fixes of exploited vulnerabilities do not wait.
     min_age_hours: Annotated[int, Ge(0), Le(90 * 24)] = 0
-    #: With ``verdict`` a target that is degraded or unknown after its patch has failed, whatever the outcome.
-    halt_on: HaltOn = "outcome"
     #: With ``continue`` it holds back versions that have broken a target and leaves out targets that need repair, and
     #: the next run of its schedule replaces it if failures have halted it.
     after_failure: AfterFailure = "wait"
@@ -145,8 +143,6 @@ class RolloutTerms:
                 parts.append(name.replace("_", " ") + ("" if value is True else f" {_describe(value)}"))
         if self.versions == "tested":
             parts.append(f"tested versions (if gone {self.if_gone}, if untested {self.if_untested})")
-        if self.halt_on == "verdict":
-            parts.append("halt on verdict")
         if self.continues:
             parts.append("continue after a failure")
         if self.tries_on_guest:

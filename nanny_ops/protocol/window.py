@@ -12,6 +12,8 @@ Description = Annotated[str, MaxLen(1024)]
 Time = Annotated[str, MaxLen(64)]
 #: Maximum duration of an occurrence in seconds, and maximum size of a calendar.
 MAX_DURATION, MAX_CALENDAR = 31 * 86_400, 2 * 1024 * 1024
+#: The length of a window whose request gives none, and the time limit of a careful rollout without a window.
+NIGHT_SECONDS = 4 * 3600
 
 
 @dataclass(frozen=True, kw_only=True)

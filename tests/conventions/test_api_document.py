@@ -9,8 +9,8 @@ from fastapi.routing import APIRoute
 
 from nanny_ops.cli.operator.support.short_id import LISTS
 from nanny_ops.control.http.problem import FLAT
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.routes import ROUTERS
-from nanny_ops.protocol.logic import careful
 from tests.support import openapi_document
 
 VERBS = re.compile(
@@ -82,17 +82,23 @@ def test_records_and_the_choices_of_their_fields_have_unique_titles(document: di
     assert [title for title, count in titles.items() if count > 1] == []
 
 
-def test_a_field_that_careful_fills_in_is_optional_and_declares_no_default(document: dict[str, Any]) -> None:
-    """A generated client would send the default, and so switch a protection off."""
-    schemas, filled = document["components"]["schemas"], careful.schedule({})
-    bodies = str([one.get("requestBody") for held in document["paths"].values() for one in held.values()])
-    requests = {name for name in re.findall(r"/schemas/(\w+)", bodies) if "careful" in schemas[name]["properties"]}
-    assert {"ScheduleDefinition", "RolloutOrder"} <= requests
-    for request in (*requests, "PatchTermsInput"):
+def test_a_safeguard_shows_its_true_default_where_no_generated_client_sends_it(document: dict[str, Any]) -> None:
+    """A value that is sent counts as the user's choice, and NannyAgent or an offline schedule would refuse it."""
+    schemas, filled = document["components"]["schemas"], safeguards.rollout({"policy": {"mode": "apply"}})
+    usual = {name: value for name, value in (filled | filled["policy"]).items() if name not in {"policy", "mode"}}
+    for request in ("ScheduleDefinition", "RolloutOrder", "PatchTermsInput", "PatchRequest", "NewPatch"):
         fields = schemas[request]["properties"]
-        names = fields.keys() & {*filled, *filled["policy"]}
+        assert (names := fields.keys() & usual.keys()), request
+        assert {name: fields[name]["x-default"] for name in names} == {name: usual[name] for name in names}
         assert [name for name in names if "default" in fields[name]] == [], request
-        assert names.isdisjoint(schemas[request].get("required", ())), request
+    assert (usual["protect"], usual["rings"][0]["canary"]) == ("prefer-snapshot", True)
+
+
+def test_a_generated_client_resets_no_field_of_a_schedule(document: dict[str, Any]) -> None:
+    for request in ("ScheduleDefinition", "PatchTermsInput", "SelectInput"):
+        schema = document["components"]["schemas"][request]
+        assert [name for name, field in schema["properties"].items() if "default" in field] == [], request
+        assert not schema.get("required"), request
 
 
 def test_the_form_of_errors_is_documented_as_its_route_declares_it(operations: dict[str, dict[str, Any]]) -> None:

@@ -23,7 +23,6 @@ from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, ResultMetadata
@@ -49,6 +48,7 @@ from nanny_ops.protocol.report import WorkReport, as_text
 from nanny_ops.protocol.rollback import RollbackRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, TEAM, Job
+from tests.support import careful
 from tests.unit.control.schedules.site import DAY, ScheduledFleet, window_request
 
 SERVICE = "app.service"

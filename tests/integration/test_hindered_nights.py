@@ -5,12 +5,13 @@ from dataclasses import replace
 import pytest
 
 from nanny_ops.control.reports import summary as report_summary
-from nanny_ops.protocol.logic import careful, incomplete
+from nanny_ops.protocol.logic import incomplete
 from tests.fakes.night.guest import LIBRARY
 from tests.fakes.night.hindrance import RELEASE, RUNTIME, TOOL, Hindrance
 from tests.fakes.night.judge import Verdict
 from tests.fakes.night.scenario import Scenario, draw_hindered
 from tests.integration.test_nights import played, verdicts
+from tests.support import careful
 
 
 def hindered(guest: str, hindrance: Hindrance) -> Scenario:

@@ -10,7 +10,7 @@ from nanny_ops.control.guests.identity import Decision, Identity, Known
 from nanny_ops.control.patching import snapshot_retention
 from nanny_ops.control.reports import summary as report_summary
 from nanny_ops.control.rollouts.tries import bounds, snapshots
-from nanny_ops.protocol.logic import careful, step_end
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next
 from tests.fakes.night.acts import Verb
 from tests.fakes.night.guest import LIBRARY, Harm
@@ -18,6 +18,7 @@ from tests.fakes.night.judge import PROMISE_1, Verdict
 from tests.fakes.night.scenario import Scenario
 from tests.integration.test_night_series import displaced
 from tests.integration.test_nights import change_row, played, verdicts
+from tests.support import careful
 
 HARMED = Scenario(guests=("wiki",), harms={"wiki": Harm.SERVICE_FAILS})
 

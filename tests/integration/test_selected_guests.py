@@ -10,7 +10,6 @@ import pytest
 
 from nanny_ops.lab.pve.state.cluster import Pool
 from nanny_ops.patch_scripts import shipped
-from nanny_ops.protocol.logic import careful
 from tests.fakes.night.apt import Apt
 from tests.fakes.night.cluster import NightCluster
 from tests.fakes.night.guest import LIBRARY, Inside
@@ -18,6 +17,7 @@ from tests.fakes.night.plane import Plane
 from tests.fakes.night.play import Played
 from tests.fakes.night.scenario import Scenario
 from tests.integration.test_nights import played
+from tests.support import careful
 
 CONTAINER, VM = "wiki", "erp"
 

@@ -23,9 +23,9 @@ from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.machine.interface.verbs import ProxmoxAccess
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.targets.vm_exec import VmExec
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.pve.pve_access import FOR_JOBS, privilege_names
 from tests.e2e.site import Site
+from tests.support import careful
 from tests.support.machines.bootable_image import DAMAGED, SOUND, bootable_image
 from tests.support.machines.bootable_machine import BootableMachine, BootablePower
 from tests.support.machines.qemu_ga import RealInside, RealPrograms

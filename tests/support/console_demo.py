@@ -8,8 +8,8 @@ from pathlib import Path
 from nanny_ops.lab.demo import demo_guests, demo_tour
 from nanny_ops.lab.demo.stage import POLICY, Stage, cluster, control_plane
 from nanny_ops.lab.lab import Lab
-from nanny_ops.protocol.logic import careful
 from tests.fakes.policies import OWN_SCRIPTS
+from tests.support import careful
 
 #: Saturday stays free for the schedule that the console's form proposes.
 WINDOW = {"name": "wednesday", "cron": "0 2 * * wed", "duration_seconds": 3 * 3600, "time_zone": "UTC"}

@@ -1,15 +1,19 @@
 """The changes to the OpenAPI document without which a generated client loses answers or protection."""
 
 from collections.abc import Iterator
+from dataclasses import asdict
 from typing import Any
 
-from nanny_ops.protocol.logic import careful
+from nanny_ops.control.patching import safeguards
 
 Schema = dict[str, Any]
-#: Has the default of a field that ``careful`` fills in. Generators ignore it, whereas a client sends each ``default``.
-PLAIN_DEFAULT = "x-default-unless-careful"
-#: Marks a field that only a careful request may leave out.
+#: Has the default of a field whose omission counts. Generators ignore it, whereas a client sends each ``default``.
+DEFAULT = "x-default"
+#: Marks a field that only a careful request, or the change of a schedule, may leave out.
 PLAIN_REQUIRED = "x-required-unless-careful"
+#: The defaults for a patch of guests that installs.
+_USUAL = safeguards.rollout({"policy": {"mode": "apply"}})
+_SAFEGUARDS = {name: value for name, value in (_USUAL | _USUAL["policy"]).items() if name not in {"policy", "mode"}}
 BYTES = "application/octet-stream"
 #: The beginnings of the media types that generators can send, and of those that they can read.
 _SENT = ("application/json", "application/x-www-form-urlencoded", "multipart/form-data", BYTES)
@@ -23,8 +27,8 @@ def prepare(document: Schema) -> None:
     for operations in document["paths"].values():
         for operation in operations.values():
             body = operation.get("requestBody", {}).get("content", {})
-            for record in _careful_records(body.get("application/json", {}).get("schema", {}), schemas):
-                _leave_to_careful(record)
+            for record, is_partial in _filled_records(body.get("application/json", {}).get("schema", {}), schemas):
+                _leave_to_control_plane(record, is_partial=is_partial)
             _offer_bytes(body, _SENT)
             for response in operation["responses"].values():
                 _offer_bytes(response.get("content", {}), _READ)
@@ -39,26 +43,30 @@ def _set_titles(schemas: dict[str, Schema]) -> None:
                 field["title"] += " Value"
 
 
-def _careful_records(schema: Schema, schemas: dict[str, Schema], *, is_part: bool = False) -> Iterator[Schema]:
-    """Yield the records of a body that have the field ``careful``, and their parts, such as the policy."""
+def _filled_records(
+    schema: Schema, schemas: dict[str, Schema], *, is_part: bool = False
+) -> Iterator[tuple[Schema, bool]]:
+    """Yield the records of a body that get safeguards, and whether each has the field ``careful`` or is part of one."""
     if "$ref" in schema:
         schema = schemas[schema["$ref"].rpartition("/")[2]]
     fields = schema.get("properties", {})
-    is_careful = is_part or "careful" in fields
-    if is_careful and fields:
-        yield schema
+    is_partial = is_part or "careful" in fields
+    if fields and (is_partial or "optional_safeguards" in fields):
+        yield schema, is_partial
     for inner in (*schema.get("anyOf", ()), *schema.get("oneOf", ()), *fields.values()):
-        yield from _careful_records(inner, schemas, is_part=is_careful)
+        yield from _filled_records(inner, schemas, is_part=is_partial)
 
 
-def _leave_to_careful(record: Schema) -> None:
-    """Let a client leave out the fields that ``careful`` fills in; a value that is sent counts as the user's choice."""
-    filled = careful.schedule({})
-    for name in record["properties"].keys() & {*filled, *filled["policy"], *careful.MAINTENANCE}:
-        field = record["properties"][name]
-        if "default" in field:
-            field[PLAIN_DEFAULT] = field.pop("default")
-        if name in record.get("required", ()):
+def _leave_to_control_plane(record: Schema, *, is_partial: bool) -> None:
+    """Keep a client from sending values that its user has not chosen; they replace defaults and stored values."""
+    fields = record["properties"]
+    usual = _SAFEGUARDS if fields.keys() & {"policy", "mode"} else asdict(safeguards.Drain())
+    for name, field in fields.items():
+        if "default" in field and (is_partial or name in usual):
+            field[DEFAULT] = field.pop("default")
+        if name in usual:
+            field[DEFAULT] = usual[name]
+        if is_partial and name in {"policy", "mode"} and name in record.get("required", ()):
             record["required"].remove(name)
             field[PLAIN_REQUIRED] = True
 

@@ -36,7 +36,6 @@ from nanny_ops.errors import (
     UnknownAction,
     ValidationFailed,
 )
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.text.choice import refusal
 from nanny_ops.protocol.text.clock import now, stamp
 
@@ -45,6 +44,12 @@ log = structlog.get_logger()
 #: Declares, as ``responses`` of a router or route, that its errors are flat, as agents read them. Others are nested.
 FLAT: dict[int | str, dict[str, Any]] = {"default": {"description": "A flat error, as agents read it"}}
 
+#: The advice for fields that a request may have where they do not exist.
+INSTEAD = {
+    "careful": "Leave it out: each patch gets the safeguards by default. To install and reboot if required, send "
+    '"careful": true at the top level of POST /api/rollouts or POST /api/schedules.',
+    "halt_on": "Leave out halt_on: a degraded target always counts as failed, and a ring's max_failures allows that.",
+}
 UNKNOWN_FIELD = frozenset({"unexpected_keyword_argument", "extra_forbidden"})
 #: Errors of a body that does not say which of several records it is.
 UNION_TAGS = {"union_tag_invalid", "union_tag_not_found"}
@@ -189,8 +194,9 @@ def from_validation(errors: list[Any], body_fields: Sequence[str] = ()) -> BadRe
         return UnknownAction(f"action: {_problem(first)}")
     fields = [{"field": _field(item), "problem": _problem(item)} for item in errors[:20]]
     message = f"{fields[0]['field']}: {fields[0]['problem']}"
-    if any(item["type"] in UNKNOWN_FIELD and item["loc"][-1] == "careful" for item in errors):
-        message = f"{message.removesuffix('.')}. {careful.ELSEWHERE}"
+    unknown = (item["loc"][-1] for item in errors if item["type"] in UNKNOWN_FIELD)
+    if advice := next((INSTEAD[name] for name in unknown if name in INSTEAD), ""):
+        message = f"{message.removesuffix('.')}. {advice}"
     elif first["type"] in UNKNOWN_FIELD:
         message += f" Check the spelling, or upgrade the control plane if the client is newer than {__version__}."
         if body_fields and tuple(first["loc"][:-1]) == ("body",):

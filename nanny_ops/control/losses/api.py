@@ -138,4 +138,4 @@ async def _draft(control: State, person: Person, request: LossRequest) -> Schedu
     if act is not losing_acts.Act.CHANGE_SCHEDULE:
         return None
     definition = parse(schedule_api.ScheduleDefinition, request.body)
-    return await schedule_api.replace_schedule(keys[0], definition, person, control, dry=True)
+    return await schedule_api.replace_schedule(keys[0], definition, person, control, dry=True, sent=request.body)

@@ -287,7 +287,7 @@ def _after_restoration(run: MaintenanceRun, node: MaintenanceNode, child: Stored
 
 def _is_broken(run: MaintenanceRun, place: TargetId) -> bool:
     """Return whether an earlier patch has left a node broken that this maintenance could reboot."""
-    if run.request.halt_on != "verdict" or run.request.reboot == "never":
+    if run.request.reboot == "never":
         return False
     return condition.at(run.tx, place).state == "needs_repair"
 
@@ -333,7 +333,7 @@ def _after_patch(run: MaintenanceRun, node: MaintenanceNode) -> None:
     node.patched = True
     run.go(node, "confirm" if maintenance_order.needs_reboot(run, node) else "settle")
     verdict = run.judge(node)
-    if run.request.halt_on == "verdict" and verdict.level in DOWN and not run.progress.aborted_by:
+    if verdict.level in DOWN and not run.progress.aborted_by:
         outlook = "The node is not rebooted until you resume the maintenance." if node.step == "confirm" else ""
         run.set_state("halted", "halted", f"{node.name}, patch: {verdict.as_text()} {outlook}".strip())
     elif node.step == "confirm" and run.request.policy.repair and not run.progress.aborted_by:

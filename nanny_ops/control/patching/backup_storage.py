@@ -12,7 +12,7 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.protocol.agents.feature import SERVED_STORAGES
 from nanny_ops.protocol.agents.policy import JobToken
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.pve.volume import DISK, MIN_FREE_BYTES, disk_size, named_storages
 
 #: How full a storage may be after the backup. On many nodes the only one for backups is the root file system, several

@@ -30,6 +30,7 @@ from nanny_ops.control.patching import (
     guest_disks,
     image,
     package_pattern,
+    safeguards,
     script_support,
     served_storages,
     snapshot_retention,
@@ -154,6 +155,8 @@ class Forecast:
         """Return the outlook of one of the targets."""
         if (agent := machine.agent) is None:
             return Outlook("none", "", [])
+        if safeguards.are_left_out(self._work.terms, agent):
+            return Outlook("none", safeguards.LACKING if self._work.terms.mode == "apply" else "", self._misspelt)
         rules = self._policy(agent)
         token = (rules and rules.job_token) or UNREPORTED
         guest = self._guest(machine)

@@ -12,8 +12,7 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.control.patching import backup_storage
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS, JobToken
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
-from nanny_ops.protocol.patch_order import PatchOptions
+from nanny_ops.protocol.patch_order import ANY_STORAGE, PatchOptions
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.volume import (

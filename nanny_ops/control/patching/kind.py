@@ -131,8 +131,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if not (request.script_id or request.as_shown):  # first, since any other refusal would ask for attention
             _refuse_left_alone(tx, person, agent, target, request.mode)
         options.check(tx, request, target.name, agent.team_id)
-        left_out = safeguards.left_out(request, agent)
-        request = safeguards.without(request) if left_out else request
+        is_bare = safeguards.are_left_out(request, agent)
+        request = safeguards.without(request) if is_bare else request
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
         held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
@@ -161,7 +161,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             options.require_one_argument(stored)
         is_upgrade = isinstance(request, patch_upgrade.UpgradePatch)
         _require_allowed(tx, agent, target, spec, None if is_upgrade else script, now)
-        stored |= {"warnings": left_out} if left_out else {}
+        stored |= {"warnings": [safeguards.LACKING]} if is_bare and spec.mode == "apply" else {}
         return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
 
     def to_record(self, order: StoredOrder) -> PatchRecord:

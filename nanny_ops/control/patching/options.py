@@ -35,9 +35,9 @@ from nanny_ops.protocol.agents.feature import (
     VERSIONS,
 )
 from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_order import (
+    ANY_STORAGE,
     DECLARED,
     OPTIONS,
     SNAPSHOT_HOURS,

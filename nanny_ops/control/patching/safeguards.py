@@ -18,7 +18,7 @@ from nanny_ops.protocol.agents.dialect import API_V1
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_order import ANY_STORAGE, Protect, Rollback
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
-from nanny_ops.protocol.rollout import AfterFailure, Ring, Versions
+from nanny_ops.protocol.rollout import AfterFailure, Ring, RolloutRequest, Versions
 
 Json = dict[str, Any]
 T = TypeVar("T", bound=PatchTerms)
@@ -110,7 +110,8 @@ def rollout(given: Mapping[str, Any]) -> Json:
     """Return the fields of a rollout with its defaults. It starts at once, so it reboots a host only if it says so."""
     if given.get("careful") is True:
         given = _spelt_out(given, reboots=not _may_select_host(given.get("select")))
-    return _terms(given, "guests", by_hand=given.get("by_hand") is True)
+    installs = isinstance(policy := given.get("policy"), Mapping) and policy.get("mode") == "apply"
+    return _terms(given, defaults(installs=installs, by_hand=given.get("by_hand") is True))
 
 
 def schedule(given: Mapping[str, Any]) -> Json:
@@ -122,7 +123,8 @@ def schedule(given: Mapping[str, Any]) -> Json:
     has_mode = isinstance(policy, Mapping) and "mode" in policy
     if given.get("careful") or not has_mode or (given.get("time") and given.get("careful") is None):
         given = _spelt_out({"all": "select" not in given, **given}, reboots=work != "offline")
-    found = _terms(given, work)
+    # A schedule that scans has them too, without effect, so that it is safe when only its mode is changed.
+    found = _terms(given, defaults(installs=True, work=work))
     if isinstance(options := given.get("maintenance"), Mapping):
         found["maintenance"] = _json(Drain()) | dict(options)
     return found
@@ -135,10 +137,16 @@ def maintenance(given: Mapping[str, Any]) -> Json:
     return {**given, "policy": _policy(policy, defaults(installs=policy.get("mode") == "apply", work="nodes").policy)}
 
 
-def left_out(terms: PatchTerms, agent: Agent) -> list[str]:
-    """Return the warning for an agent that lacks the default safeguards, and patches without them; else nothing."""
+def rings_for(request: RolloutRequest, targets: int) -> list[Ring]:
+    """Return the rings of a plan. A dry run needs no canary, and neither does one guest that a person has named."""
+    is_needless = request.policy.mode != "apply" or (request.by_hand and targets == 1)
+    return [WHOLE] if is_needless and request.rings == [CANARY, REST] else request.rings
+
+
+def are_left_out(terms: PatchTerms, agent: Agent) -> bool:
+    """Return whether an agent lacks the default safeguards, and patches without them."""
     are_defaults = terms.protect in {"none", Policy.protect} and terms.probes in ([], [HEALTH_CHECK])
-    return [LACKING] if agent.dialect != API_V1 and terms.optional_safeguards and are_defaults else []
+    return agent.dialect != API_V1 and terms.optional_safeguards and are_defaults
 
 
 def without(terms: T) -> T:
@@ -169,10 +177,9 @@ def _spelt_out(given: Mapping[str, Any], *, reboots: bool) -> Json:
     return {"reboot": "if-required", **found} if reboots else found
 
 
-def _terms(given: Mapping[str, Any], work: Work, *, by_hand: bool = False) -> Json:
+def _terms(given: Mapping[str, Any], usual: Defaults) -> Json:
     if not isinstance(policy := given.get("policy"), Mapping):  # the validation refuses it
         return dict(given)
-    usual = defaults(installs=policy.get("mode") == "apply", work=work, by_hand=by_hand)
     return {**_json(usual.run), **given, "policy": _policy(policy, usual.policy)}
 
 

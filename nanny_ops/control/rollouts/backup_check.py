@@ -11,7 +11,7 @@ from nanny_ops.control.patching.failure import condition, failure_history, pinni
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.patch_order import ANY_STORAGE
 
 
 def applies(run: Run, target: Target, child: StoredOrder) -> bool:

@@ -24,11 +24,11 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.logic.careful import NIGHT_SECONDS
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.rollout import RolloutPlan, RolloutRequest
 from nanny_ops.protocol.text.clock import parse_stamp
+from nanny_ops.protocol.window import NIGHT_SECONDS
 
 
 class RolloutKind(ParentKind[RolloutRequest, Order]):

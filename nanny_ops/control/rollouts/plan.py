@@ -210,15 +210,14 @@ def _in_rings(
 
     own = own_machine.places(tx, team_id, targets) if request.policy.mode == "apply" else ()
     divide = partial(rollout_ring.divide, strict=strict, own=own, canaries=canaries)
-    if request.by_hand and len(targets) == 1 and request.rings and request.rings[0].canary:
-        rings = divide([safeguards.WHOLE], targets)
-    elif request.continues:
+    wanted = safeguards.rings_for(request, len(targets))
+    if request.continues:
         doubted = {place for place, (_, planned) in by_place.items() if planned.doubt}
         # The check that may show a repair has to precede the turn of the target's partners.
         ordered = sorted(targets, key=lambda target: not by_place[target.place][1].needs_repair)
-        rings = rings_after_failure.divide(request.rings, ordered, doubted, own, divide)
+        rings = rings_after_failure.divide(wanted, ordered, doubted, own, divide)
     else:
-        rings = divide(request.rings, targets)
+        rings = divide(wanted, targets)
     behind = missed.find(tx, team_id, request, now)
     entries: list[Entry] = []
     for number, (ring, members) in enumerate(rings):

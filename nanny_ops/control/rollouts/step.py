@@ -82,7 +82,7 @@ def admit(run: Run, child: StoredOrder) -> str:
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
     if current is None or run.now + timedelta(seconds=child.spec.estimate_seconds) > current.end:
         return "The patch is not expected to finish within the window."
-    if rollout_store.has_unseen_failure(run.tx, run.progress, by_verdict=run.request.halt_on == "verdict"):
+    if rollout_store.has_unseen_failure(run.tx, run.progress):
         return "The rollout is still evaluating a failure."
     if child.kind == "rollback":  # its guest is down already
         return ""
@@ -362,7 +362,7 @@ def _finish_ring(run: Run) -> datetime | None:
     if not run.is_last_ring:
         progress.ring += 1
         return run.now
-    if run.request.recheck_minutes and not ring.skipped:
+    if run.request.recheck_minutes and run.request.policy.mode == "apply" and not ring.skipped:
         ring.recheck = "due"
         progress.bake_until = recheck.time_of(run)
         return run.now

@@ -11,7 +11,6 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored
@@ -34,7 +33,7 @@ def of_troubled(tx: Tx, rollout_id: str) -> list[TargetVerdict]:
 
 
 def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] = ()) -> None:
-    """Judge a target and write it. With ``halt_on`` verdict, it fails if it is degraded or unknown after a step.
+    """Judge a target and write it. It fails if it is degraded or unknown after a step.
 
     ``accepted`` are the outcomes that its ring counts as success.
     """
@@ -42,18 +41,12 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
     accepted = {*accepted, Outcome.QUARANTINED}  # it goes on with that outcome only if the damage is older
     goes_on = target.state == "succeeded" or (target.state, target.step) == ("pending", "reboot")
     stops = any(reason.entry.level in DOWN and reason.code not in accepted for reason in verdict.reasons)
-    if terms.halt_on == "verdict" and goes_on and stops:
+    if goes_on and stops:
         target.step = "patch" if target.state == "pending" else target.step
         target.state, target.reason = "failed", verdict.as_text()
         verdict = _judge(tx, terms, target)
     elif (target.state, target.step) == ("pending", "reboot") and verdict.reason("would_not_start"):
         target.state, target.reason = "missed", "Patched, but not rebooted, since a service would not start again."
-        verdict = _judge(tx, terms, target)
-    elif (target.state, target.step) == ("pending", "reboot") and stops and target_key.parse(target.target).is_host:
-        target.state, target.reason = (
-            "missed",
-            "Patched, but not rebooted, since the target is unhealthy and has no snapshot.",
-        )
         verdict = _judge(tx, terms, target)
     elif target.state == "succeeded" and target.has_incomplete_patch and target.outcome not in GOOD:
         target.state, target.step, target.reason = "failed", "patch", target.reason or verdict.summary()

@@ -16,8 +16,7 @@ from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.control.windows.store import Window
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.logic.careful import NIGHT_SECONDS
-from nanny_ops.protocol.window import Blackouts, WindowRequest
+from nanny_ops.protocol.window import NIGHT_SECONDS, Blackouts, WindowRequest
 
 #: The descriptions that mark such a window; the second is that of earlier releases.
 MARKS = ("Added with its schedule.", "Added with its schedule in the console.")

@@ -1,7 +1,6 @@
 """The next run of a schedule in plain words, by the targets and updates of today."""
 
-import shlex
-from dataclasses import asdict, replace
+from dataclasses import replace
 from datetime import datetime
 from itertools import islice
 
@@ -14,7 +13,8 @@ from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import schedule as wire
-from nanny_ops.protocol.logic import careful, plan_words, schedule_words
+from nanny_ops.protocol.logic import plan_words, schedule_words
+from nanny_ops.protocol.logic.way_back import NO_PROTECTION
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.text.plural import counted
 
@@ -29,7 +29,7 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
     """
     before = [OPEN_NOW] if shown.starts_now else []
     before += schedule_words.interruptions(shown)
-    between, after = [], [*snapshot_clash.removals(tx, shown, now), *_outdated(shown)]
+    between, after = [], list(snapshot_clash.removals(tx, shown, now))
     if blocked := work.blockage(tx, schedule):
         between.append(f"Nothing would be patched while earlier work is stopped: {blocked.reason}")
     if shown.approvers:
@@ -39,18 +39,8 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
     full = [*before, *_when(shown, _further_runs(tx, schedule, now)), *between, *full, *after]
     brief = [*before, *_when(shown), *between, *brief, *after]
     for lines in (full, brief):
-        lines.sort(key=lambda line: line != careful.NO_PROTECTION)  # that warning goes first
+        lines.sort(key=lambda line: line != NO_PROTECTION)  # that warning goes first
     return full, brief
-
-
-def _outdated(shown: wire.Schedule) -> list[str]:
-    """Name the command that adds the careful defaults which a schedule lacks, unless it has the newest of them."""
-    missing = careful.missing(asdict(shown))
-    if missing.keys().isdisjoint({"after_failure", "halt_on", "max_rollbacks"}):
-        return []
-    command = shlex.join(["nanny-ops", "schedule", "change", shown.name, "--careful"])
-    lacks = plan_words.join(careful.WORDS[name] for name in missing)
-    return [f"The schedule lacks these default safeguards: {lacks}. To add them, run: {command}"]
 
 
 def _when(shown: wire.Schedule, further: str = "") -> list[str]:

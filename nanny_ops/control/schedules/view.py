@@ -15,7 +15,7 @@ from nanny_ops.control.schedules import own_window, snapshot_clash, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence, rhythm
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic.way_back import lacks_protection
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
@@ -75,10 +75,18 @@ def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     return replace(shown, warnings=[misnamed, *(shown.warnings or ())]) if misnamed else shown
 
 
+def with_gains(schedule: schedule_store.Schedule, shown: Schedule) -> Schedule:
+    """Return a schedule with a warning about the safeguards that a migration has added; a change removes the mark."""
+    words = {"protect": "a snapshot or backup", "probes": "the health check"}
+    gained = " and ".join(words[name] for name in schedule.request.get("gained", ()))
+    note = f"The upgrade of nanny-ops added {gained} to this schedule. Its targets, times and reboots are unchanged."
+    return replace(shown, warnings=[*(shown.warnings or ()), note]) if gained else shown
+
+
 def _is_unprotected(terms: ScheduleRequest) -> bool:
     """Leave out a schedule of hosts, which can have no snapshot."""
     has_guests = terms.maintenance is None and set(selection.kinds_of(terms.select)) != {"host"}
-    return has_guests and careful.lacks_protection(terms.policy.mode, terms.policy.protect)
+    return has_guests and lacks_protection(terms.policy.mode, terms.policy.protect)
 
 
 def _guest_names(tx: Tx, schedule: schedule_store.Schedule) -> dict[str, str]:

@@ -286,7 +286,6 @@ def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> S
         nodes=[host.agent.id for host in hosts if host.agent],
         policy=terms.policy,
         reboot=terms.reboot,
-        halt_on=terms.halt_on,
         reboot_timeout_seconds=terms.reboot_timeout_seconds,
         service_tags=terms.service_tags,
         team_id=schedule.team_id,

@@ -12,13 +12,6 @@ from typing import Any
 
 from nanny_ops.protocol.patch_order import ANY_STORAGE, DECLARED
 
-#: Said before anything else about an order that installs and asks for no protection.
-NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
-#: The answer to ``careful`` in a request, or a part of one, that cannot give all of it.
-ELSEWHERE = (
-    'For a patch with snapshot, health check and rollback, send "careful": true at the top level of '
-    "POST /api/rollouts or POST /api/schedules."
-)
 #: Fields of ``PatchTerms``. Old snapshots are pruned by the settings of the control plane, as after any patch.
 POLICY: dict[str, Any] = {
     "mode": "apply",
@@ -32,7 +25,6 @@ POLICY: dict[str, Any] = {
 ROLLOUT: dict[str, Any] = {
     "reboot": "if-required",
     "versions": "tested",
-    "halt_on": "verdict",
     "rings": [
         {"name": "canary", "canary": True},
         {"name": "rest", "max_failures": 1, "max_failure_percent": 20},
@@ -51,22 +43,14 @@ WORDS = {
     "restart_services": "restarts of services",
     "rings": "a canary",
     "versions": "tested versions",
-    "halt_on": "halting when a guest is degraded",
     "after_failure": "continuing after a failure",
     "recheck_minutes": "a second health check before the report",
     "max_rollbacks": "the search for a faulty update in the same run",
     "remove_snapshots": "the removal of patch snapshots that block the migration of a healthy guest",
     **{name: DECLARED[name].careful for name in SCHEDULE_POLICY},
 }
-_PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}
+_PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "after_failure": "wait"}
 _PLAIN |= {"recheck_minutes": 0, "max_rollbacks": 1}
-#: The length of a window whose request gives none, and the time limit of a careful rollout without a window.
-NIGHT_SECONDS = 4 * 3600
-
-
-def lacks_protection(mode: str, protect: str) -> bool:
-    """Return whether an order installs updates and asks for neither a snapshot nor a backup."""
-    return mode == "apply" and protect == "none"
 
 
 def policy(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -100,8 +84,6 @@ def terms(given: Mapping[str, Any]) -> dict[str, Any]:
         del found["rings"]
     if "versions" not in given and (offline or maintenance):
         del found["versions"]
-    if "halt_on" not in given and offline:
-        del found["halt_on"]
     return found if "select" in given else {"all": True} | found
 
 
@@ -116,7 +98,6 @@ def by_hand(
         "name": ", ".join(names)[:128],
         "select": dict(select),
         "policy": given,
-        "halt_on": "outcome",
         "by_hand": True,
     }
     if given.get("update_images"):  # its plan names the stacks
@@ -145,7 +126,7 @@ def schedule(given: Mapping[str, Any]) -> dict[str, Any]:
 
 def plain_schedule(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a schedule without the careful defaults. A maintenance halts at a broken node even so."""
-    return dict(given) if given.get("maintenance") is None else {"halt_on": "verdict", **given}
+    return dict(given)
 
 
 def _widening(rings: object) -> object:

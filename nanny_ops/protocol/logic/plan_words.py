@@ -8,10 +8,10 @@ from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
-from nanny_ops.protocol.logic import careful, way_back
-from nanny_ops.protocol.logic.way_back import Way
+from nanny_ops.protocol.logic import way_back
+from nanny_ops.protocol.logic.way_back import NO_PROTECTION, Way, lacks_protection
 from nanny_ops.protocol.patch_order import ANY_COUNT
-from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, Ring, RolloutPlan, RolloutRequest, RolloutTerms
+from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, Ring, RolloutPlan, RolloutTerms
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.updater import WHY_NOT_UPDATED
@@ -32,7 +32,7 @@ _IF_UNTESTED = {
 def describe(plan: RolloutPlan) -> list[str]:
     """Return what a plan does, as short paragraphs in the order in which it happens."""
     targets, policy = _targets(plan), plan.request.policy
-    lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
+    lines = [NO_PROTECTION] if lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring(plan, ring) for ring in plan.rings if ring.targets]
     lines += _timing(plan)
     if policy.mode == "apply":
@@ -46,7 +46,7 @@ def describe(plan: RolloutPlan) -> list[str]:
 def brief(plan: RolloutPlan) -> list[str]:
     """Return the targets of a plan and what is peculiar to them, without the steps that every patch has."""
     targets, policy = _targets(plan), plan.request.policy
-    lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
+    lines = [NO_PROTECTION] if lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring_targets(plan, ring) for ring in plan.rings if ring.targets]
     lines += _timing(plan)
     if policy.mode == "apply":
@@ -322,13 +322,8 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
         yield from _watch(terms, targets)
     else:
         yield "No health check runs after the patch, so nothing is rolled back."
-    if len(targets) > 1 and isinstance(terms, RolloutRequest) and terms.by_hand:
-        yield "A failure on one target does not stop the others."
-    elif len(targets) > 1 and policy.mode == "apply":
-        yield {
-            "verdict": "A target with a failed service, or whose health is unknown, counts as failed.",
-            "outcome": "A failed service without a rollback does not halt the run, unless you use '--halt-on verdict'.",
-        }.get(terms.halt_on, f"The rule for halting is '{terms.halt_on}'.")
+    if len(targets) > 1 and policy.mode == "apply":
+        yield "A target with a failed service, or whose health is unknown, counts as failed."
     yield _reboots(terms, targets)
     if snapshots:
         yield from _snapshot_lifetime(terms)

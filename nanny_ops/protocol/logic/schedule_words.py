@@ -7,13 +7,12 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from nanny_ops.protocol.logic import probe_text
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.logic.plan_words import pace
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.option import Line
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
-from nanny_ops.protocol.patch_order import DECLARED
+from nanny_ops.protocol.patch_order import ANY_STORAGE, DECLARED
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.rollout import Ring
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
@@ -51,7 +50,7 @@ _REBOOTS = {"never": "never", "if-required": "if the updates require it", "alway
 #: The fields of a schedule and of its policy that have words of their own; any other is named as it is.
 _WORDED = frozenset(
     {"name", "description", "window", "team_id", "policy", "select", "exclude", "all", "maintenance", "offline"}
-    | {"reboot", "rings", "versions", "min_age_hours", "halt_on", "after_failure", "recheck_minutes", "approvers"}
+    | {"reboot", "rings", "versions", "min_age_hours", "after_failure", "recheck_minutes", "approvers"}
     | {"mode", "only", "security_only", "cves", "update_images", "run_updaters", "protect", "rollback", "probes"}
     | {"restart_services", "restart_except", "snapshot_keep", "snapshot_max_age_hours", "hooks", "backup_storage"}
     | {"max_rollbacks", *(name for name, option in DECLARED.items() if option.words)}
@@ -232,8 +231,6 @@ def _course(schedule: ScheduleRequest) -> dict[str, str]:
             f"the same run installs the rest, with at most {counted(schedule.max_rollbacks, 'rollback')} of a guest"
         )
     failure += _flags(schedule.policy, "after a failure")
-    if schedule.halt_on == "verdict":
-        failure += "; a failed service counts as a failure"
     found["after a failure"] = failure
     if schedule.recheck_minutes:
         found["last check"] = f"{counted(schedule.recheck_minutes, 'minute')} after the last patch"

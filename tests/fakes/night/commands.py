@@ -18,7 +18,6 @@ from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.exclusion import ExclusionRequest
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.notification import NotificationRequest
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.rollout import RolloutRequest
@@ -27,6 +26,7 @@ from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.plane import ADMIN, Plane
 from tests.fakes.night.scenario import NODES, Scenario
+from tests.support import careful
 
 SCHEDULE = "nightly"
 

@@ -15,7 +15,7 @@ import structlog
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.run import ProcessResult
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.window import NIGHT_SECONDS
 from tests.fakes import virtual_time
 from tests.fakes.night import judge, stand_ins
 from tests.fakes.night.acts import Day
@@ -33,7 +33,7 @@ from tests.fakes.night.stage import EVENING, Stage, where
 
 DAY = 86_400
 #: Seconds from the evening to the morning, which is half an hour after the window.
-NIGHT = EVENING + careful.NIGHT_SECONDS + 1800
+NIGHT = EVENING + NIGHT_SECONDS + 1800
 #: Seconds without a job, a fault or a mail after which nothing is expected any more, once the report has come.
 QUIET = 120
 _MEMORY = Path("/dev/shm")

@@ -7,7 +7,7 @@ from random import Random
 from typing import NamedTuple
 
 from nanny_ops.lab.pve.state.guest import Kind
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.window import NIGHT_SECONDS
 from tests.fakes.night.acts import Act, Day, Verb, draw_days
 from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NETWORK, Harm, Trait
 from tests.fakes.night.hindrance import RUNTIME, TOOL, Hindrance
@@ -109,7 +109,7 @@ class Scenario:
     traits: dict[str, tuple[Trait, ...]] = field(default_factory=dict)
     uses: dict[str, str] = field(default_factory=dict)
     hindrances: dict[str, Hindrance] = field(default_factory=dict)
-    window_seconds: int = careful.NIGHT_SECONDS
+    window_seconds: int = NIGHT_SECONDS
     #: Whether the schedule has the careful defaults of 0.5.0, which allow one rollback in a run.
     has_old_terms: bool = False
     nodes: tuple[str, ...] = NODES
@@ -196,7 +196,7 @@ def draw_untidy(seed: int) -> Scenario:
         faults=faults,
         traits=traits,
         uses=uses,
-        window_seconds=2700 if random.random() < 0.15 else careful.NIGHT_SECONDS,
+        window_seconds=2700 if random.random() < 0.15 else NIGHT_SECONDS,
     )
 
 

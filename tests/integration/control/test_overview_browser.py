@@ -8,10 +8,10 @@ import pytest
 from playwright.sync_api import expect
 
 from nanny_ops.control.app import open_database
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.text.clock import now
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.integration.control.conftest import make_server
+from tests.support import careful
 from tests.support.console import SCREENSHOTS, OpenConsole, check_page, fits
 
 GUESTS = {"db1": ["shop", "libssl"], **{name: ["libssl", "curl"] for name in ("mail1", "web1", "web2", "wiki1")}}

@@ -43,13 +43,12 @@ def test_an_unknown_kind_that_an_account_left_behind_is_named(capsys: pytest.Cap
     assert LATER in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("option", ["reboot", "halt_on"])
-def test_an_unknown_rule_of_a_plan_is_named(option: str) -> None:
+def test_an_unknown_rule_of_a_plan_is_named() -> None:
     place = {"target": "lxc:101", "name": "web", "node": "pve1", "services": [], "protection": "none"}
     updates = {"packages": [], "dry_run_at": None, "reboot": "no", "estimate_seconds": 0, "estimate_source": "default"}
     targets = [record(PlannedTarget, place | updates)] * 2
     ring = PlannedRing(name="all", concurrency=1, bake_seconds=0, error_budget=0, accept=[], targets=targets)
-    request = record(RolloutRequest, {"policy": {"mode": "apply"}, option: LATER})
+    request = record(RolloutRequest, {"policy": {"mode": "apply"}, "reboot": LATER})
     plan = RolloutPlan(hash="", request=request, rings=[ring], skipped=[], estimate_seconds=0, estimated_end=None)
     assert LATER in " ".join(plan_words.describe(plan))
 

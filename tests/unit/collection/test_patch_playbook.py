@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 import yaml
 
-from nanny_ops.protocol.logic import careful
+from tests.support import careful
 from tests.support.tree import ROOT
 from tests.unit.collection.test_agent_role import evaluated
 

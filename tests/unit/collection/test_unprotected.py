@@ -6,7 +6,7 @@ import pytest
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
 from ansible_collections.nanny.ops.plugins.modules import order, rollout
 
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic.way_back import NO_PROTECTION
 
 ENDED: dict[str, object] = {"id": "p", "mode": "apply", "outcome": "ok", "target": "lxc:102", "reason": ""}
 
@@ -40,7 +40,7 @@ def test_order_and_rollout_warn_if_no_protection_is_asked_for(given: dict[str, s
     module = Mock(params=params, check_mode=False)
     order._place_patch(module, Mock(), {"agent_id": "a1"})
     rollout._start(module, Mock(), None, rollout.request_of(params))
-    said = [call.args[0].startswith(careful.NO_PROTECTION) for call in module.warn.call_args_list]
+    said = [call.args[0].startswith(NO_PROTECTION) for call in module.warn.call_args_list]
     assert said == ([True, True] if warns else [])
 
 

@@ -32,6 +32,7 @@ from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.kept_by import REMARKS
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic.way_back import NO_PROTECTION
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, Select
 from nanny_ops.protocol.rollout import PlannedTarget, Ring, RolloutPlan, RolloutRequest, RolloutTerms
@@ -290,7 +291,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
         or f"all packages with {'security ' if request.policy.security_only else ''}updates"
     )
     is_bare = all(item.protection == "none" for item in _planned(plan))
-    warning = f"{careful.NO_PROTECTION} " if is_bare else ""
+    warning = f"{NO_PROTECTION} " if is_bare else ""
     halt = "" if request.by_hand else "; the first failure halts the rollout"
     yield dry_run
     yield Action(

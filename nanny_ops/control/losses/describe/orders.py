@@ -19,7 +19,8 @@ from nanny_ops.control.patching.failure.failure_history import name_of
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.protocol.logic import careful, node_reboot
+from nanny_ops.protocol.logic import node_reboot
+from nanny_ops.protocol.logic.way_back import lacks_protection
 from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, Loss
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, AnyKind, Status
@@ -67,7 +68,7 @@ def place(context: Context, route: str) -> Found:
     order = order_service.draft_step(context.tx, context.person, kind, agent, request, context.now)
     name = name_of(context.tx, order)
     if kind == "patch":
-        if careful.lacks_protection(request.mode, request.protect):
+        if lacks_protection(request.mode, request.protect):
             yield _unprotected([name])
     elif kind == "rollback":
         yield _rolled_back(name, f"the snapshot {request.snapshot}")
@@ -97,7 +98,7 @@ def rebooted_node(context: Context) -> tuple[Agent, bool] | None:
 def place_batch(context: Context) -> Found:
     """Describe a batch that patches without a way back."""
     request = replace(context.body(BatchRequest), dry=True)
-    if careful.lacks_protection(request.order.mode, request.order.protect):
+    if lacks_protection(request.order.mode, request.order.protect):
         planned = batches.plan(context.tx, context.person, request, "", context.now)
         if names := sorted(target.name for target, _ in planned.orders):
             yield _unprotected(names)
@@ -107,7 +108,7 @@ def start_rollout(context: Context) -> Found:
     """Describe a rollout that patches without a way back."""
     request = context.body(RolloutRequest)
     policy, team_id = request.policy, context.person.team_for("operator", "patch", request.team_id)
-    if careful.lacks_protection(policy.mode, policy.protect):
+    if lacks_protection(policy.mode, policy.protect):
         patching = selection.Patching(policy, context.now)
         chosen = selection.choose(
             context.tx, team_id, request.select, request.exclude, start_stopped=policy.start_stopped, patching=patching

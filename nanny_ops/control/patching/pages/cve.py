@@ -1,4 +1,4 @@
-"""Fix a CVE: a rollout with the careful defaults, of the exposed targets and the packages that close it."""
+"""Fix a CVE: a rollout with the default safeguards, of the exposed targets and the packages that close it."""
 
 from typing import Annotated, Any
 
@@ -9,7 +9,7 @@ from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.cve import normalize
-from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.rollout import RolloutPlan
 
 router = make_router("/console/cves/{cve_id}/fix")
@@ -56,5 +56,6 @@ async def _plan(visit: Visit, cve: str, team_id: str) -> RolloutPlan:
 
 
 def _request(cve: str, team_id: str, **more: Any) -> rollout_api.RolloutOrder:
-    values = {"name": cve, "team_id": team_id, "select": {"kinds": ["host", "lxc", "qemu"]}, "policy": {"cves": [cve]}}
-    return parse(rollout_api.RolloutOrder, careful.terms(values | more))
+    policy = {"mode": "apply", "cves": [cve]}
+    values = {"name": cve, "team_id": team_id, "select": {"kinds": ["host", "lxc", "qemu"]}, "policy": policy}
+    return parse(rollout_api.RolloutOrder, values | {"reboot": "if-required"} | more)

@@ -422,9 +422,9 @@ def is_busy(tx: Tx, scope: str) -> bool:
     return tx.connection.execute(running.limit(1)).first() is not None
 
 
-def has_unseen_failure(tx: Tx, progress: Progress, *, by_verdict: bool) -> bool:
+def has_unseen_failure(tx: Tx, progress: Progress) -> bool:
     """Return whether an order has failed since the rollout's last step."""
     ids = [target.order_id for target in in_state(tx, progress, "running")]
     query = select(operations.c.status, operations.c.verdict["level"].as_string()).where(operations.c.id.in_(ids))
     rows = tx.connection.execute(query).all()
-    return any(status == "failed" or (by_verdict and level in DOWN) for status, level in rows)
+    return any(status == "failed" or level in DOWN for status, level in rows)

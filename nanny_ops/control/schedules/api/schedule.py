@@ -3,13 +3,13 @@
 import base64
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import asdict, dataclass, fields, replace
+from dataclasses import dataclass, fields, replace
 from datetime import datetime
 from typing import Annotated, Any, ClassVar, NamedTuple
 
 from annotated_types import Ge, Le, MaxLen
 from fastapi import Body, Depends, Query, Request, Response
-from pydantic import StrictBool, model_validator
+from pydantic import StrictBool, TypeAdapter, model_validator
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
@@ -19,10 +19,10 @@ from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.http.sent_body import Sent, SentBody
+from nanny_ops.control.http.sent_body import Sent
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.patching import options, safeguards
-from nanny_ops.control.schedules import calendar, own_window, schedule_service
+from nanny_ops.control.schedules import calendar, omitted, own_window, schedule_service
 from nanny_ops.control.schedules import changes as schedule_changes
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import reading as schedule_reading
@@ -30,12 +30,10 @@ from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.schedules.run import SCHEDULES, has_passed
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.state import Control, State
-from nanny_ops.control.windows import window_service
+from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.api import Key, Named, read_definition
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.errors import PasswordRequired, Unauthorized, ValidationFailed
-from nanny_ops.protocol.logic import careful
-from nanny_ops.protocol.rollout import Ring
 from nanny_ops.protocol.schedule import (
     Schedule,
     ScheduleCalendar,
@@ -74,12 +72,6 @@ FEED: dict[int | str, dict[str, Any]] = {
     200: {"description": "An iCalendar file", "content": {"text/calendar": {"schema": {"type": "string"}}}},
 }
 NO_REPORT = "No run report is sent, because no notification has the rule report; an admin can add one."
-#: These keep their values for every client that leaves them out.
-KEPT_TERMS = frozenset({"halt_on", *careful.SCHEDULE, *careful.SCHEDULE_POLICY, *careful.MAINTENANCE})
-KEPT_OPTIONS = frozenset(
-    {"keep_backups", "save_packages", "run_updaters", "include_held", "ignore_exclusion", "accept_loss"}
-    | {"heartbeat", "guest_ids", "widen", "kernel_trial"}
-)
 Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
 Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]
 
@@ -97,6 +89,8 @@ class ScheduleDefinition(ScheduleRequest):
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
+    #: Required for a new schedule.
+    name: Annotated[str, MaxLen(64)] = ""
     window: Annotated[str, MaxLen(64)] = ""
     time: Annotated[str, MaxLen(255)] = ""
     time_zone: Time = ""
@@ -127,6 +121,7 @@ class Pause(SchedulePause):
 
 
 Definition = Annotated[ScheduleDefinition, Body(openapi_examples=EXAMPLES)]
+_DEFINITION = TypeAdapter(ScheduleDefinition)
 
 
 async def subscriber(request: Request) -> Person:
@@ -206,17 +201,16 @@ async def get_schedule(
 async def replace_schedule(
     schedule_id: Key, body: Definition, person: AsPerson, control: Control, dry: Dry = False, sent: Sent = None
 ) -> Schedule:
-    """Replace the definition of a schedule; work that has started keeps the old one. Needs operator.
+    """Change a schedule; work that has started keeps the old one. Needs operator.
 
     `changes` in the answer says what it alters, such as the guests that are patched now and were not before.
 
-    `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure`, `recheck_minutes`,
-    `max_rollbacks`, `policy.undo_losses`, `policy.auto_downgrade` and `policy.portainer_stacks`, unless
-    ``careful`` is true and adds another safeguard, such as a snapshot or a canary.
+    Each field that is left out keeps its value, also within `policy`, `exclude` and `maintenance`; to reset a field,
+    send its default. Lists and `select` are replaced as a whole. A schedule that begins to install, or changes its
+    kind of work, gets the default safeguards that the request leaves out.
     """
     if sent is not None:
-        stored = await control.database.read(lambda tx: schedule_service.visible(tx, person, schedule_id))
-        body = _with_stored(body, stored.definition, sent)
+        body = await control.database.read(lambda tx: _with_stored(tx, person, schedule_id, sent))
     request, night, shown, checked = await _check(control, person, schedule_id, body, dry=dry)
     if dry:
         return shown
@@ -290,37 +284,20 @@ async def run_schedule(
     return await _write(control, lambda tx, now: schedule_service.run_now(tx, person, schedule_id, request, now))
 
 
-def _with_stored(body: ScheduleDefinition, old: ScheduleRequest, sent: SentBody) -> ScheduleDefinition:
+def _with_stored(tx: Tx, person: Person, key: str, sent: dict[str, Any]) -> ScheduleDefinition:
     """Return a definition with the stored values of the fields that were not sent."""
-    names = {*KEPT_TERMS, *KEPT_OPTIONS}
-    is_same_work = (old.offline, old.maintenance is None) == (body.offline, body.maintenance is None)
-    if not is_same_work:  # the terms of one kind of work are refused for another
-        names -= {field.name for field in fields(ScheduleRequest)}
-    if body.careful and _becomes_careful(old, body):
-        names -= careful.WORDS.keys()
-    if old.policy.mode == "apply" and old.rings and not old.widens:
-        body = replace(body, rings=_widened_as_sent(body.rings, sent))
-    kept = sent.keep(body, old, names)
-    if body.select != replace(old.select, guest_ids=[]):  # ids that the client cannot see would narrow its new choice
-        return replace(kept, select=body.select)
-    return kept
-
-
-def _widened_as_sent(rings: list[Ring], sent: SentBody) -> list[Ring]:
-    """Return rings without the ``widen`` that the careful defaults have added, which is for new schedules."""
-    given = sent.values.get("rings") or [{}] * len(rings)
-    return [ring if "widen" in one else replace(ring, widen=False) for ring, one in zip(rings, given, strict=True)]
-
-
-def _becomes_careful(old: ScheduleRequest, new: ScheduleRequest) -> bool:
-    """Return whether a schedule gains careful defaults beside the newer terms; one that is sent again gains none."""
-    if old.policy.mode != "apply":
-        return new.policy.mode == "apply"
-    return bool(careful.missing(asdict(old)).keys() - careful.missing(asdict(new)).keys() - KEPT_TERMS)
+    stored = schedule_service.visible(tx, person, key)
+    own = occurrence.load(tx, stored.window_id).window if own_window.find(tx, stored) else None
+    whole = omitted.completed(sent, stored.definition, own)
+    body = _DEFINITION.validate_python(whole)
+    # The validation has added the health check to a list of probes that is to stay as it is.
+    return replace(body, policy=replace(body.policy, probes=body.policy.probes[: len(whole["policy"]["probes"])]))
 
 
 async def _check(control: State, person: Person, key: str, body: ScheduleDefinition, *, dry: bool) -> Checked:
     """Check a definition outside the writer."""
+    if not body.name:
+        raise ValidationFailed("name: give the schedule a name, such as 'weekly'.", field="name")
     settings = control.settings
     policy = options.with_defaults(body.policy, settings)
     request = ScheduleRequest(**{field.name: getattr(body, field.name) for field in fields(ScheduleRequest)})
@@ -373,7 +350,7 @@ def _forecast(
 ) -> Schedule:
     now = control.clock()
     shown = schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, now), now)
-    shown = schedule_view.with_name_checked(tx, shown, now)
+    shown = schedule_view.with_gains(schedule, schedule_view.with_name_checked(tx, shown, now))
     if not preview:
         return shown
     lines = []

@@ -9,8 +9,9 @@ from nanny_ops.control.console.form_values import split
 from nanny_ops.control.console.terms import MAINTENANCE_SWITCHES
 from nanny_ops.control.windows.pages.fields import rows, seconds, text, with_empty_rows
 from nanny_ops.errors import SettingsError, ValidationFailed
-from nanny_ops.protocol.logic import careful, probe_text
+from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.rollout import Ring, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.text import duration
@@ -73,7 +74,7 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     accepted = _words(sent, "accept_outside_data", base.policy.accept_outside_data)
     policy["run_updaters"] = text(sent, "run_updaters", "true" if base.policy.run_updaters else "") == "true"
     policy["accept_outside_data"] = accepted if policy["update_images"] or policy["run_updaters"] else []
-    if policy["backup_storage"] == careful.ANY_STORAGE and policy["protect"] in {"none", "require-snapshot"}:
+    if policy["backup_storage"] == ANY_STORAGE and policy["protect"] in {"none", "require-snapshot"}:
         policy["backup_storage"] = ""
     return values | {
         "select": select,

@@ -12,9 +12,8 @@ from nanny_ops.control.console import terms
 from nanny_ops.control.console.form import parse
 from nanny_ops.control.console.form_values import split
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.logic.careful import NIGHT_SECONDS
 from nanny_ops.protocol.text import duration
-from nanny_ops.protocol.window import Blackouts, WindowRequest
+from nanny_ops.protocol.window import NIGHT_SECONDS, Blackouts, WindowRequest
 
 #: Stands in the field of the rule for a calendar that is stored, whose URL is not shown again.
 STORED_CALENDAR = "its calendar"

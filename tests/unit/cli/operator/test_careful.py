@@ -7,7 +7,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic.way_back import NO_PROTECTION
 from tests.unit.cli.operator.test_mistakes import Run, answer, run
 
 __all__ = ["run"]
@@ -26,19 +26,19 @@ __all__ = ["run"]
 )
 def test_an_unprotected_patch_says_so_first_and_keeps_its_stdout(run: Run, line: str) -> None:
     done = run(f"{line} --json")
-    assert done.stderr.startswith(careful.NO_PROTECTION)
+    assert done.stderr.startswith(NO_PROTECTION)
     assert json.loads(done.stdout)
 
 
 def test_an_unprotected_schedule_says_so_first(run: Run) -> None:
     preview = run("schedule add bare sat 02:00 --no-careful --all --apply").stdout
-    assert preview.splitlines()[1] == f"- {careful.NO_PROTECTION}"
-    assert run("schedule change bare --security-only").stderr.startswith(careful.NO_PROTECTION)
+    assert preview.splitlines()[1] == f"- {NO_PROTECTION}"
+    assert run("schedule change bare --security-only").stderr.startswith(NO_PROTECTION)
 
 
 @pytest.mark.parametrize("line", ["patch run --guest 100", "patch run --guest 100 --careful", "rollout plan --all"])
 def test_a_dry_run_or_careful_patch_has_no_such_warning(run: Run, line: str) -> None:
-    assert careful.NO_PROTECTION not in run(line).output
+    assert NO_PROTECTION not in run(line).output
 
 
 @pytest.mark.parametrize(

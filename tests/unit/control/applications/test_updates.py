@@ -1,6 +1,5 @@
 """Rings, holds, minimum age, approvals, suspects and the expiry of snapshots apply to images as to packages."""
 
-from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
 
@@ -18,13 +17,13 @@ from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.feature import IMAGES as FEATURE
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.application import OutsideData
-from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.package_exception import ExceptionRequest
-from nanny_ops.protocol.patch import PatchTerms, script_argv
+from nanny_ops.protocol.patch import script_argv
 from nanny_ops.protocol.rollout import RolloutPlan
-from nanny_ops.protocol.schedule import ScheduleRequest
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
+from tests.support import careful
 from tests.unit.control.applications.site import APP, IMAGES, ONE, THREE, TWO, Site, image_id
 from tests.unit.control.rollouts.site import CANARY, codes
 
@@ -203,14 +202,11 @@ def test_an_image_that_an_admin_has_undone_waits_for_its_successor(site: Site) -
     assert site.runs["db"] == THREE
 
 
-def test_a_stored_schedule_leaves_portainers_stacks_until_it_is_made_careful(site: Site) -> None:
+def test_a_stored_schedule_leaves_portainers_stacks_and_a_new_one_updates_them(site: Site) -> None:
     site.project = {"in_portainer": True}
     site.check()
     assert "--portainer-stacks" in " ".join(plan_of(site).warnings())
     site.patch()
     assert set(site.runs.values()) == {ONE}
-    stored = asdict(ScheduleRequest(name="old", window="w", policy=PatchTerms(**IMAGES)))
-    site.patch(policy=careful.completed(stored)["policy"])
+    site.patch(policy=careful.schedule({"policy": IMAGES})["policy"])
     assert set(site.runs.values()) == {TWO}
-    stored["policy"]["update_images"] = False
-    assert "portainer_stacks" not in careful.missing(stored)

@@ -9,8 +9,8 @@ from sqlalchemy import select, update
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.schedule import schedules
-from nanny_ops.protocol.logic.careful import POLICY
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.support.careful import POLICY
 
 
 @pytest.mark.parametrize("is_older", [True, False])

@@ -11,8 +11,8 @@ from nanny_ops.control.patching.failure import story
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.text.clock import stamp
+from tests.support import careful
 from tests.support.console_site import Reporter
 
 WEB1 = {"agent_id": "a1", "vmid": 100}

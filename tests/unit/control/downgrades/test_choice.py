@@ -26,7 +26,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import Downgrade
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.text.clock import stamp

@@ -25,13 +25,13 @@ from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.investigation import InvestigationRequest, ProposedAction
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch
 from nanny_ops.protocol.release_upgrade import ReleaseUpgradeRequest
 from nanny_ops.protocol.rollout import RolloutRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, request
+from tests.support import careful
 from tests.unit.control.schedules.site import window_request
 
 APP = {"names": ["app"]}

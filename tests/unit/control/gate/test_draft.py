@@ -23,11 +23,11 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.protocol.agents.dialect import NANNYAGENT
 from nanny_ops.protocol.agents.policy import PolicyReport
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, TEAM
+from tests.support import careful
 from tests.unit.control.gate.site import Site
 from tests.unit.control.patching.test_backup_storage import storage
 

@@ -17,8 +17,8 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.dependency import Connection
 from nanny_ops.protocol.exclusion import ExclusionRequest
-from nanny_ops.protocol.logic import careful
 from tests.fakes.simulated_fleet import TEAM
+from tests.support import careful
 from tests.unit.control.gate.site import Site
 
 pytestmark = pytest.mark.safeguard

@@ -10,8 +10,8 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.guest_state import seen
-from nanny_ops.protocol.logic import careful
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.support import careful
 from tests.support.operator_client import sign_in_as, submit
 from tests.support.overview import overview_of
 from tests.unit.control.activity.test_repairs import said

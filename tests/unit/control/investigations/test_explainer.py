@@ -287,7 +287,7 @@ async def test_a_rollback_after_the_reboot_is_explained(database: Database, now:
     machine = fleet.machines["db"]
     machine.protection = Protection(kind="snapshot", name="nanny-1", ours=True, kept=True)
     machine.probed, machine.probed_after_rollback = rollout_site.BROKEN | {"evidence": [LOG]}, rollout_site.HEALTHY
-    fleet.start(policy=rollout_site.WATCHED, select={"names": ["db"]}, reboot="always", halt_on="verdict")
+    fleet.start(policy=rollout_site.WATCHED, select={"names": ["db"]}, reboot="always")
     fleet.run(HOUR)
     night = Night(fleet, with_model(tmp_path))
     await night.explainer(model).round()

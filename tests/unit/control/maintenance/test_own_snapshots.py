@@ -31,7 +31,6 @@ from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.drain import ClusterReading, DrainDisk
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.maintenance import GuestPlacement
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.prune import PruneResult, Removal
@@ -39,6 +38,7 @@ from nanny_ops.protocol.regression import CRASHED, Regression, SuspectedUpdate
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_cluster import GIB, SimulatedCluster
 from tests.fakes.simulated_fleet import Job
+from tests.support import careful
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.maintenance.stored_step import at_step
@@ -275,10 +275,12 @@ def test_failed_removal_halts_and_is_repeated_by_a_resume(week: Week) -> None:
 
 
 @pytest.mark.parametrize("name", ["guests", "nodes"])
-def test_both_schedules_name_the_clash_until_the_careful_default_ends_it(week: Week, name: str) -> None:
+def test_both_schedules_name_the_clash_until_the_removal_of_snapshots_ends_it(week: Week, name: str) -> None:
     week.schedule_both(MOVING)
     assert "nanny-ops schedule change nodes --remove-snapshots" in week.said_by(name)
-    week.call(schedule_service.change, "nodes", schedule_request(**careful.completed(asdict(week.show("nodes")))))
+    stored = asdict(week.show("nodes"))
+    stored["maintenance"]["remove_snapshots"] = True
+    week.call(schedule_service.change, "nodes", schedule_request(**stored))
     said = week.said_by(name)
     assert "The schedule nodes removes the snapshots that the schedule guests takes of web1" in said
     assert "--remove-snapshots" not in said

@@ -114,7 +114,7 @@ def test_a_repaired_node_is_read_again_before_its_reboot_and_must_no_longer_be_b
         step._after_patch(run, node)
         return node.step, run.progress.state
 
-    options = {"policy": {"mode": "apply", "repair": True}, "halt_on": "verdict"}
+    options = {"policy": {"mode": "apply", "repair": True}}
     assert at_step(nodes, ask, options, step="patch", drained=True) == ("confirm", state)
 
 

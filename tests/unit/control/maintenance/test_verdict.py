@@ -4,22 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.patch_report import Caution
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.rollouts.test_verdict import SOCKET
 
 
-@pytest.mark.parametrize(("halt_on", "state", "patched"), [("verdict", "halted", 1), ("outcome", "completed", 2)])
-def test_lost_service_halts_the_maintenance_only_with_halt_on_verdict(
-    nodes: Nodes, halt_on: str, state: str, patched: int
-) -> None:
+def test_lost_service_halts_the_maintenance(nodes: Nodes) -> None:
     nodes.machines["pve1"].service_changes = [SOCKET]
-    nodes.patch("pve1", "pve2", halt_on=halt_on)
-    assert (nodes.after().state, len(nodes.begun())) == (state, patched)
-    if state == "halted":
-        nodes.do("resume")
+    nodes.patch("pve1", "pve2")
+    assert (nodes.after().state, len(nodes.begun())) == ("halted", 1)
+    nodes.do("resume")
     ended = nodes.after()
     levels = [node.verdict and node.verdict.level for node in ended.nodes]
     assert (nodes.begun(), levels) == (["pve1", "pve2"], ["degraded", "success"])
@@ -40,7 +35,6 @@ def test_a_broken_node_is_not_rebooted_by_default(nodes: Nodes) -> None:
     [
         (False, {}, "halted"),
         (True, {}, "completed"),
-        (False, {"halt_on": "outcome"}, "completed"),
         (False, {"reboot": "never"}, "completed"),
     ],
 )
@@ -49,7 +43,9 @@ def test_the_next_maintenance_halts_before_it_drains_a_node_that_is_still_broken
 ):
     node = nodes.machines["pve1"]
     node.service_changes = [replace(SOCKET, kind="service", name="nfs-server.service", how="failed")]
-    nodes.patch("pve1", reboot="never", halt_on="outcome")
+    nodes.patch("pve1", reboot="never")
+    assert nodes.after().state == "halted"
+    nodes.do("resume")
     nodes.run()
     node.service_changes, node.packages, nodes.jobs = [], {"tzdata": "2"}, []
     node.healthy = is_repaired
@@ -66,7 +62,9 @@ def test_the_next_maintenance_halts_before_it_drains_a_node_that_is_still_broken
 def test_a_repair_patches_a_broken_node_and_reboots_only_a_repaired_one(nodes: Nodes, is_repaired, state) -> None:
     node = nodes.machines["pve1"]
     node.service_changes = [replace(SOCKET, kind="service", name="nfs-server.service", how="failed")]
-    nodes.patch("pve1", reboot="never", halt_on="outcome")
+    nodes.patch("pve1", reboot="never")
+    assert nodes.after().state == "halted"
+    nodes.do("resume")
     nodes.run()
     node.service_changes, node.packages, node.healthy = [], {"tzdata": "2"}, False
     nodes.patch("pve1", policy={"mode": "apply", "repair": True})
@@ -87,14 +85,6 @@ def test_a_rollout_reboots_only_the_node_that_its_patch_has_left_working(nodes: 
     nodes.run()
     assert nodes.begun() == ["pve2", "pve3"]
     assert nodes.begun("reboot") == ["pve2"]
-
-
-@pytest.mark.parametrize(
-    ("given", "halt_on"),
-    [({}, None), ({"maintenance": {}}, "verdict"), ({"maintenance": {}, "halt_on": "outcome"}, "outcome")],
-)
-def test_a_plain_schedule_of_nodes_halts_on_the_verdict_unless_it_says_otherwise(given, halt_on) -> None:
-    assert careful.plain_schedule(given).get("halt_on") == halt_on
 
 
 LACKS_DRIVER = {"cautions": [Caution(code="next_boot", subject="r8125", text="The new kernel lacks r8125.")]}

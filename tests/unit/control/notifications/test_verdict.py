@@ -28,7 +28,7 @@ PROBED = {"mode": "apply", "probes": [{"kind": "tcp", "port": 80}]}
     [
         (
             {"service_changes": [LOST]},
-            {"halt_on": "verdict"},
+            {},
             "degraded",
             "failure",
             ("needs repair", "degraded by a failed service"),
@@ -156,10 +156,9 @@ def test_the_message_about_a_failed_backup_names_the_guest(night: ScheduledFleet
     assert night.database.write_now(title) == "web1 (100) on pve1: backup failed"
 
 
-@pytest.mark.parametrize("halt_on", ["verdict", "outcome"])
-def test_a_title_counts_a_target_under_one_trouble(site: Site, night: ScheduledFleet, halt_on: str) -> None:
+def test_a_title_counts_a_target_under_one_trouble(site: Site, night: ScheduledFleet) -> None:
     site.add(rules=["digest"])
     vars(night.machines["web1"]).update(service_changes=[LOST], reboot_required=True)
-    night.add(halt_on=halt_on)
+    night.add()
     (report,) = watch(site, night, 1.5 * HOUR)
     assert report["title"].endswith(": 1 guest needs repair; 1 guest updated")

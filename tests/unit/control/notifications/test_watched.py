@@ -6,11 +6,11 @@ import pytest
 
 from nanny_ops.control.notifications.texts import task_result
 from nanny_ops.control.reports import report as report_service
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.report import newest
 from tests.fakes.simulated_fleet import PERSON
+from tests.support import careful
 from tests.support.overview import overview_of
 from tests.unit.control.notifications.conftest import Site
 from tests.unit.control.rollouts.site import BROKEN, HEALTHY, watch_all

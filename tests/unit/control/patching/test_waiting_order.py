@@ -8,10 +8,10 @@ import pytest
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import leases, order_service
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.support import careful
 from tests.unit.control.batch_site import TEAM
 
 pytestmark = pytest.mark.safeguard

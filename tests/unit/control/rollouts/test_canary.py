@@ -9,9 +9,9 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.rollouts import canary
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.rollout import PlannedTarget
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet, request
+from tests.support import careful
 
 GUESTS = {"shop": "Prod", "ha": "", "fresh": "", "wiki": "", "lab": "canary"}
 

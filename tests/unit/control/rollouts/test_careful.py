@@ -6,14 +6,15 @@ from typing import Any
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.report import WorkReport
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.window import NIGHT_SECONDS
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, WATCHED, codes, watch_all
 
@@ -22,7 +23,7 @@ ALL = {"careful": True, "all": True}
 
 def start(sim: SimulatedFleet, **terms: Any) -> str:
     watch_all(sim)
-    return sim.start(careful=True, policy=WATCHED, halt_on="verdict", recheck_minutes=15, **terms)
+    return sim.start(careful=True, policy=WATCHED, recheck_minutes=15, **terms)
 
 
 def report_of(sim: SimulatedFleet, key: str) -> WorkReport:
@@ -56,7 +57,7 @@ def test_a_plain_value_beside_careful_is_sent_and_kept(fleet: TestClient) -> Non
     ],
 )
 def test_careful_reboots_no_host_unasked(select: dict[str, Any], reboot: str) -> None:
-    assert careful.rollout({"select": select})["reboot"] == reboot
+    assert safeguards.rollout({"careful": True, "select": select}).get("reboot", "never") == reboot
 
 
 def test_a_malformed_careful_request_starts_nothing(fleet: TestClient) -> None:
@@ -115,7 +116,7 @@ def test_a_failure_of_the_last_target_completes_the_rollout(sim: SimulatedFleet)
 def test_a_long_backup_does_not_keep_the_rollout_open(sim: SimulatedFleet) -> None:
     sim.report("db", lock="backup")
     key = start(sim, select={"names": ["db", "wiki"]})
-    sim.run(careful.NIGHT_SECONDS)
+    sim.run(NIGHT_SECONDS)
     assert sim.get(key).state == "aborted"
     assert sim.begun("apply") == ["wiki"]
     assert report_of(sim, key).needs_attention

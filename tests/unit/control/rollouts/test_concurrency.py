@@ -19,9 +19,9 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
+from tests.support import careful
 from tests.unit.control.rollouts.stored_run import Orders, target
 from tests.unit.control.rollouts.test_clients import learn
 

@@ -17,7 +17,7 @@ from tests.unit.control.batch_site import TEAM
 from tests.unit.control.rollouts.site import BROKEN, GUESTS, HEALTHY, ONE_BY_ONE, WATCHED, codes, watch_all
 from tests.unit.control.rollouts.stored_run import Orders, target
 
-TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "halt_on": "verdict"}
+TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}}
 NO_NETWORK = ("script_failed", "no_network")
 MOVED = ("target_lost", "moved")
 

@@ -14,7 +14,7 @@ from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS, HEALTHY, WA
 from tests.unit.control.rollouts.test_careful import report_of
 from tests.unit.control.rollouts.test_concurrency import FROM_SIX, configure
 
-TERMS: dict[str, Any] = {"policy": WATCHED, "halt_on": "verdict", "recheck_minutes": 15}
+TERMS: dict[str, Any] = {"policy": WATCHED, "recheck_minutes": 15}
 pytestmark = pytest.mark.usefixtures("watched")
 
 

@@ -230,14 +230,11 @@ def test_a_partner_that_is_down_stops_neither_a_rollback_nor_a_check(sim: Simula
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize(("halt_on", "begins"), [("verdict", False), ("outcome", True)])
-def test_a_loss_in_a_good_patch_stops_a_waiting_order_only_where_verdicts_halt(
-    sim: SimulatedFleet, halt_on: str, begins: bool
-) -> None:
+def test_a_loss_in_a_good_patch_stops_a_waiting_order(sim: SimulatedFleet) -> None:
     sim.machines["db"].service_changes = BROKEN["service_changes"]
-    with_waiting_order(sim, halt_on=halt_on)
+    with_waiting_order(sim)
     sim.database.write_now(lambda tx: sim.finish(tx, sim.jobs[0]))
-    assert may_begin(sim) is begins
+    assert not may_begin(sim)
 
 
 @pytest.mark.safeguard

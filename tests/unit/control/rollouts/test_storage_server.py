@@ -23,7 +23,7 @@ from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import ANNOUNCED, SERVED_STORAGES
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.pve.node import RemoteStorage
 from nanny_ops.protocol.release_upgrade import ReleaseUpgradeRequest

@@ -10,9 +10,9 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.agents.policy import PolicyReport
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.support import careful
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.patching.test_backup_storage import storage
 from tests.unit.control.rollouts.site import GUESTS

@@ -9,7 +9,7 @@ from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.patching.kind import KIND
 from nanny_ops.protocol.agents.feature import ANNOUNCED, SERVED_STORAGES
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.pve.node import RemoteStorage
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.patching.test_backup_storage import storage

@@ -4,7 +4,7 @@ import pytest
 
 from nanny_ops.protocol.patch_report import ServiceChange, Watch
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.rollouts.site import CANARY, GUESTS, codes
+from tests.unit.control.rollouts.site import CANARY, codes
 
 SOCKET = ServiceChange(kind="socket", name="/run/php.sock", how="gone", lost=True, text="/run/php.sock is gone")
 DISABLED = ServiceChange(kind="service", name="nginx.service", how="disabled", lost=True, text="nginx is disabled")
@@ -13,7 +13,7 @@ PROBED = {"mode": "apply", "probes": [{"kind": "tcp", "port": 80}]}
 
 def test_a_canary_that_loses_a_socket_halts_its_rollout_and_is_not_rebooted(sim: SimulatedFleet) -> None:
     sim.machines["test"].service_changes = [SOCKET]
-    key = sim.start(rings=CANARY, halt_on="verdict", reboot="always")
+    key = sim.start(rings=CANARY, reboot="always")
     sim.run()
     rollout = sim.get(key)
     assert (rollout.state, sim.begun(), sim.begun("reboot")) == ("halted", ["test"], [])
@@ -22,34 +22,25 @@ def test_a_canary_that_loses_a_socket_halts_its_rollout_and_is_not_rebooted(sim:
     assert "Failure: /run/php.sock is gone." in rollout.reason
 
 
-def test_a_rollout_that_halts_on_outcomes_goes_on_after_a_loss(sim: SimulatedFleet) -> None:
-    sim.machines["test"].service_changes = [SOCKET]
-    key = sim.start(rings=CANARY)
-    sim.run()
-    assert (sim.get(key).outcome, len(sim.begun())) == ("ok", len(GUESTS))
-    assert sim.get(key).verdict_counts == {"degraded": 1, "success": 5}
-
-
 def test_a_canary_of_unknown_health_halts_its_rollout(sim: SimulatedFleet) -> None:
     sim.machines["test"].reported = {"watch": Watch(result="unknown", reason="shop.service is still starting.")}
-    key = sim.start(rings=CANARY, halt_on="verdict")
+    key = sim.start(rings=CANARY)
     sim.run()
     assert (sim.get(key).state, codes(sim, key, "test")) == ("halted", ["health_unknown"])
     assert "shop.service is still starting." in sim.get(key).reason
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize("halt_on", ["outcome", "verdict"])
-def test_a_guest_that_would_not_start_again_is_not_rebooted(sim: SimulatedFleet, halt_on: str) -> None:
+def test_a_guest_that_would_not_start_again_is_not_rebooted(sim: SimulatedFleet) -> None:
     sim.machines["test"].service_changes = [DISABLED]
-    key = sim.start(select={"names": ["test"]}, halt_on=halt_on, reboot="always")
+    key = sim.start(select={"names": ["test"]}, reboot="always")
     sim.run()
     assert (sim.begun("reboot"), codes(sim, key, "test")[0]) == ([], "would_not_start")
 
 
 def test_loss_found_by_the_post_reboot_probe_halts_the_rollout(sim: SimulatedFleet) -> None:
     sim.machines["test"].probed = {"watch": Watch(result="degraded", reason=SOCKET.text)}
-    key = sim.start(policy=PROBED, rings=CANARY, halt_on="verdict", reboot="always")
+    key = sim.start(policy=PROBED, rings=CANARY, reboot="always")
     sim.run()
     assert (sim.get(key).state, codes(sim, key, "test")) == ("halted", ["failed_later"])
 

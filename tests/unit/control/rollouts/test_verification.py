@@ -20,7 +20,7 @@ from tests.unit.control.rollouts.site import BROKEN, HEALTHY, WATCHED, codes, wa
 
 pytestmark = pytest.mark.safeguard
 
-TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "reboot": "always", "halt_on": "verdict"}
+TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "reboot": "always"}
 
 
 @pytest.fixture

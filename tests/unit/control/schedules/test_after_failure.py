@@ -16,9 +16,9 @@ from nanny_ops.control.schedules import hold_list, schedule_service
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.protocol.agents.feature import ANNOUNCED, RESTART_SERVICES, VERSIONS, WATCH
-from nanny_ops.protocol.logic import careful
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
+from tests.support import careful
 from tests.unit.control.schedules.site import HOUR, schedule_request
 
 LIBS = ["libc6", "libssl", "libxml"]
@@ -250,18 +250,14 @@ def test_a_rollout_that_an_admin_has_halted_still_blocks(fleet: PackagedFleet) -
     assert fleet.states()[-1] == "blocked"
 
 
-def test_a_stored_schedule_waits_until_the_command_of_its_preview_is_run(fleet: PackagedFleet) -> None:
+def test_a_stored_schedule_waits_until_it_is_told_to_continue(fleet: PackagedFleet) -> None:
     fleet.publish("shop", breaks=("shop",))
-    fleet.schedule(after_failure="wait", halt_on="outcome", reboot="never")
+    fleet.schedule(after_failure="wait", reboot="never")
     fleet.night()
     fleet.night()
     assert (fleet.states(), fleet.begun()) == (["closed", "blocked"], ["shop"])
-    assert "run: nanny-ops schedule change web --careful" in described(fleet)
-    changed = schedule_request(**careful.completed(asdict(fleet.show())))
+    changed = schedule_request(**asdict(fleet.show()) | {"after_failure": "continue"})
     fleet.call(schedule_service.change, "web", changed)
-    assert changed.reboot == "never"
-    assert (changed.max_rollbacks, changed.policy.undo_losses) == (8, True)
-    assert "--careful" not in described(fleet)
     fleet.night()
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)
 

@@ -18,13 +18,13 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.agents.feature import ANNOUNCED, CLONE_ONLY
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import ServiceChange, Watch
 from nanny_ops.protocol.rollout import RolloutAction
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import TEAM, Job
+from tests.support import careful
 from tests.unit.control.schedules.site import HOUR
 
 INNOCENT = [f"pkg{number:02}" for number in range(20)]

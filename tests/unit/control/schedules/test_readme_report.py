@@ -18,10 +18,10 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.report import WorkReport
 from tests.fakes.simulated_fleet import PERSON, Job
+from tests.support import careful
 from tests.support.tree import ROOT
 from tests.unit.control.schedules.site import HOUR, ScheduledFleet, window_request
 

@@ -17,7 +17,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune, rollback
 from nanny_ops.protocol import search_result
 from nanny_ops.protocol.agents.feature import ANNOUNCED, INVESTIGATION
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import Intake, Watch
@@ -25,6 +24,7 @@ from nanny_ops.protocol.rollout import RolloutTarget
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import Job
+from tests.support import careful
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.schedules.site import HOUR
 

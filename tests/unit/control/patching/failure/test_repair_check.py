@@ -10,11 +10,11 @@ from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure.target_damage import Damage
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, ServiceChange
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.verdict import TargetVerdict
 from tests.fakes.packaged_fleet import FAILED, SERVICE, PackagedFleet
+from tests.support import careful
 from tests.unit.control.schedules.site import HOUR
 
 pytestmark = pytest.mark.safeguard

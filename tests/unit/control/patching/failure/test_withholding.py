@@ -14,9 +14,9 @@ from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.application import ImageDigest, ImagePlan
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_order import Hold
+from tests.support import careful
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.gate.site import Site
 

@@ -1,0 +1,57 @@
+"""Schedules that install gain the snapshot and the health check, unless their owner has switched those off."""
+
+from typing import Any
+
+import sqlalchemy as sa
+import structlog
+from alembic import op
+
+revision = "0066"
+down_revision = "0065"
+branch_labels = None
+depends_on = None
+
+SCHEDULES = sa.table("schedules", sa.column("id", sa.Text), sa.column("name", sa.Text), sa.column("request", sa.JSON))
+MAX_PROBES = 64
+
+
+def upgrade() -> None:
+    execute = op.get_bind().execute
+    for key, name, request in execute(sa.select(SCHEDULES)).all():
+        gains = _gains(request)
+        policy = request["policy"]
+        # NannyAgent refused a schedule that asked for either; the others keep its guests.
+        was_bare = policy.get("protect", "none") == "none" and not policy.get("probes")
+        request["policy"] = policy | gains | {"optional_safeguards": bool(gains) and was_bare}
+        request.pop("halt_on", None)
+        if added := [field for field in ("protect", "probes") if field in gains]:
+            request["gained"] = added
+            structlog.get_logger().warning("schedule gained safeguards", schedule=name, fields=added)
+        execute(sa.update(SCHEDULES).where(SCHEDULES.c.id == key).values(request=request))
+
+
+def _gains(request: dict[str, Any]) -> dict[str, Any]:
+    policy, found = request["policy"], dict[str, Any]()
+    if policy["mode"] != "apply" or _had_defaults(request):
+        return found
+    if policy.get("protect", "none") == "none" and request.get("maintenance") is None:
+        found |= {"protect": "prefer-snapshot", "backup_storage": policy.get("backup_storage") or "@auto"}
+    probes = policy.get("probes", [])
+    if len(probes) < MAX_PROBES and all(probe["kind"] != "services" for probe in probes):
+        found["probes"] = [*probes, {"kind": "services"}]
+    return found
+
+
+def _had_defaults(request: dict[str, Any]) -> bool:
+    """Return whether a schedule was created with the safeguards, so that each one that it lacks was switched off."""
+    if (options := request.get("maintenance")) is not None:  # it has no rings
+        return bool(options.get("remove_snapshots"))
+    return request.get("halt_on") == "verdict" and any(ring.get("canary") for ring in request.get("rings", []))
+
+
+def downgrade() -> None:
+    execute = op.get_bind().execute
+    for key, _, request in execute(sa.select(SCHEDULES)).all():
+        request["policy"].pop("optional_safeguards", None)
+        request.pop("gained", None)
+        execute(sa.update(SCHEDULES).where(SCHEDULES.c.id == key).values(request=request | {"halt_on": "verdict"}))

@@ -1,0 +1,51 @@
+"""Stored schedules that install gain the snapshot and the health check, and keep their owners' choices."""
+
+from dataclasses import asdict
+from typing import Any
+
+import pytest
+from alembic import command
+from sqlalchemy import update
+
+from nanny_ops.control.db import schema
+from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.schedules.store import schedule_store
+from tests.unit.control.schedules.site import ScheduledFleet, schedule_request
+
+CANARY = [{"canary": True}]
+CHECKED = {"mode": "apply", "protect": "require-backup", "probes": [{"kind": "tcp", "port": 80}]}
+
+
+@pytest.mark.parametrize(
+    ("terms", "halt_on", "protect", "probes"),
+    [
+        ({"reboot": "always"}, "outcome", "prefer-snapshot", ["services"]),
+        ({"rings": CANARY}, "outcome", "prefer-snapshot", ["services"]),
+        ({"offline": True}, "outcome", "prefer-snapshot", ["services"]),
+        ({"policy": CHECKED}, "verdict", "require-backup", ["tcp", "services"]),
+        ({"maintenance": {}}, "verdict", "none", ["services"]),
+        ({"maintenance": {"remove_snapshots": True}}, "verdict", "none", []),
+        ({"rings": CANARY}, "verdict", "none", []),
+        ({"policy": {"mode": "dry-run"}}, "outcome", "none", []),
+    ],
+)
+def test_a_schedule_gains_what_its_owner_has_not_switched_off(
+    night: ScheduledFleet, terms: dict[str, Any], halt_on: str, protect: str, probes: list[str]
+) -> None:
+    night.add()
+    key, database, before = night.show().id, night.database, asdict(schedule_request(**terms))
+    with database.engine.begin() as connection:
+        config = schema._config()
+        config.attributes["connection"] = connection
+        command.downgrade(config, "0065")
+        connection.execute(update(schedules).values(request=before | {"halt_on": halt_on}))
+    schema.upgrade(database)
+    stored = database.write_now(lambda tx: schedule_store.get(tx, key))
+    after = stored.definition
+    assert (after.policy.protect, [probe.kind for probe in after.policy.probes]) == (protect, probes)
+    assert asdict(after) | {"policy": None} == before | {"policy": None}
+    changed = {name for name, value in asdict(after.policy).items() if value != before["policy"][name]}
+    assert changed <= {"protect", "backup_storage", "probes", "optional_safeguards"}
+    assert after.policy.optional_safeguards is (probes == ["services"])
+    assert ("upgrade" in str(schedule_view.with_gains(stored, night.show()).warnings)) is bool(changed)
