@@ -17,8 +17,6 @@ from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.plural import first_of
 
 Level = Literal["degraded", "unknown", "failed", "warning", "pending", "success", "skipped"]
-#: ``outcome``: only a patch that ends badly stops the work. ``verdict``: so does a degraded or unknown target.
-HaltOn = Literal["outcome", "verdict"]
 Tone = Literal["ok", "warn", "bad", "plain"]
 
 #: The worst first.
