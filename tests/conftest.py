@@ -24,6 +24,7 @@ from fastapi.testclient import TestClient
 from hypothesis import HealthCheck, settings
 
 from nanny_ops.cli.terminal import losses
+from nanny_ops.client import Client
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Principal
 from nanny_ops.control.agents.store import agent_store
@@ -31,9 +32,10 @@ from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.scripts import signature
 from nanny_ops.control.settings import Settings
+from nanny_ops.errors import NotFound
 from nanny_ops.lab.isolation import isolated
 from nanny_ops.protocol.agents.feature import ANNOUNCED
-from nanny_ops.protocol.loss import Loss
+from nanny_ops.protocol.loss import Loss, Losses, LossRequest
 from tests.support import without_netlink
 from tests.support.memory_disk import in_memory
 from tests.support.operator_client import EMAIL, PASSWORD
@@ -90,16 +92,23 @@ def unknown_losses() -> Iterator[list[str]]:
     A test that expects this empties the list. A control plane without the route, as most fakes are, does not count.
     """
     unknown: list[str] = []
-    announced = losses.announced
+    announced, ask, no_route = losses.announced, Client.losses, "The fake has no route for losses."
+
+    def asked(client: Client, request: LossRequest) -> Losses:
+        try:
+            return ask(client, request)
+        except NotFound:
+            raise NotFound(no_route) from None
 
     @contextlib.contextmanager
     def watched(found: list[Loss]) -> Iterator[None]:
         with announced(found):
             yield
-        unknown.extend(loss.text for loss in found if loss.code == "unknown" and "older than" not in loss.text)
+        unknown.extend(loss.text for loss in found if loss.code == "unknown" and no_route not in loss.text)
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(losses, "announced", watched)
+        patch.setattr(Client, "losses", asked)
         yield unknown
     assert not unknown
 

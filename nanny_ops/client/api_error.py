@@ -49,7 +49,7 @@ def refusal(answer: httpx.Response) -> NannyError:
         body = answer.json()
     except ValueError:
         body = {}
-    # JSON that is no object names no other program, and keeps the message of earlier releases.
+    # JSON that is no object names no other program.
     is_ours = intermediary.is_our_refusal(body) or not isinstance(body, dict)
     fallback = f"The control plane answered {answer.status_code}." if is_ours else foreign
     nested = body.get("error") if isinstance(body, dict) else None

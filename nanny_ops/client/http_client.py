@@ -148,7 +148,7 @@ class Client(
         self._http.close()
 
     def login(self, email: str, password: str, code: str = "") -> tuple[str, str]:
-        """Sign in; return the token and the refresh token (empty from an older control plane).
+        """Sign in; return the token and the refresh token.
 
         ``code`` is that of a second factor. Raises LoginFailed, or its kinds CodeRequired, CodeRefused and
         SecondFactorMissing.
@@ -160,14 +160,14 @@ class Client(
             raise
         except Unauthorized as error:
             raise LoginFailed(error.message) from error
-        body = self._fields(answer, "access_token")
+        body = self._fields(answer, "access_token", "refresh_token")
         self._http.headers["Authorization"] = f"Bearer {body['access_token']}"
-        return body["access_token"], body.get("refresh_token", "")
+        return body["access_token"], body["refresh_token"]
 
     def ids(self, place: str, beginning: str = "") -> Iterator[str]:
         """Yield the IDs listed at a path below ``/api``, such as ``patches``.
 
-        Long lists are filtered by the prefix; other lists, and older control planes, return all IDs.
+        Long lists are filtered by the prefix; other lists return all IDs.
         """
         if place == "signing-keys":
             yield from (key.key_id for key in self.signing_keys())

@@ -14,7 +14,7 @@ else:
 
 
 class LossCalls(Calls):
-    """Losses and saved copies; a control plane before 0.6.0 answers NotFound."""
+    """Losses and saved copies."""
 
     def losses(self, request: wire_loss.LossRequest) -> wire_loss.Losses:
         """Return what a request would lose, without performing it."""

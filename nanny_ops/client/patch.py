@@ -101,7 +101,7 @@ class PatchCalls(Calls):
         )
 
     def release_suspect(self, key: str, target_id: str) -> wire_exception.PackageException:
-        """Release a suspect for one guest or agent. Raises NotFound, also with a control plane before 0.6.0."""
+        """Release a suspect for one guest or agent. Raises NotFound."""
         answer = self._send("DELETE", f"/api/package-exceptions/{segment(key)}/targets/{segment(target_id)}")
         return self._record(wire_exception.PackageException, self._json(answer))
 

@@ -32,13 +32,8 @@ PROMISES = {
         "tests/machines/test_upgrade.py::test_the_container_of_a_released_installer_is_upgraded_with_its_node"
         f"[{LAST_RELEASE}]"
     ),
-    "the released collection patches through today's control plane": (
-        "tests/integration/collection/test_released_collections.py"
-        f"::test_a_collection_patches_and_names_the_reason_of_a_failure[{LAST_RELEASE}]"
-    ),
-    "today's collection patches": (
-        "tests/integration/collection/test_released_collections.py"
-        "::test_a_collection_patches_and_names_the_reason_of_a_failure[today]"
+    "the collection patches": (
+        "tests/integration/collection/test_patch_result.py::test_a_collection_patches_and_names_the_reason_of_a_failure"
     ),
     "the installed collection has its playbooks": (
         "tests/integration/collection/test_build.py::test_the_playbooks_run_by_their_names"

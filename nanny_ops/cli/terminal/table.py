@@ -165,7 +165,7 @@ def for_people(heading: str) -> str:
 def is_piped() -> bool:
     """Return whether a list has its form for scripts: no row is left out or summed up, and codes stay codes.
 
-    ``--wide`` has the rows and words of the terminal in a pipe too, since the scripts of 0.5.0 read those.
+    ``--wide`` has the rows and words of the terminal in a pipe too.
     """
     return not is_window() and not is_wide()
 

@@ -1,11 +1,10 @@
 """The record of one patch: its failure details and its facts, under a headline that states the worst thing.
 
-The control plane supplies the failure details. The command line uses this module for an older control plane.
+The control plane supplies the failure details.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Self
 
 from nanny_ops.protocol import result_record, search_result
 from nanny_ops.protocol.downgrade import Downgrade
@@ -13,7 +12,7 @@ from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.logic.patch_facts import NAMED, Packages
 from nanny_ops.protocol.logic.waiting_updates import removal_command
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch import PackageChange, PatchOperation
+from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import (
     LEFT_FOR_NODE,
     NOT_CHECKED,
@@ -84,23 +83,6 @@ class Patch:
     rebooted_since: bool = False
     #: After a search: the other test installations whose updates the guest kept.
     kept: Sequence["Patch"] = ()
-
-    @classmethod
-    def of(cls, operation: PatchOperation, *, rebooted: bool = False) -> Self:
-        """Read a patch as the API shows it."""
-        return cls(
-            outcome=operation.outcome or operation.status,
-            is_dry_run=operation.mode != "apply",
-            vmid=operation.vmid,
-            host=operation.agent_id,
-            release_upgrade=operation.release_upgrade,
-            downgrade=operation.downgrade,
-            run_updaters=operation.run_updaters,
-            changes=operation.package_list or (),
-            report=operation.report or PatchReport(),
-            rebooted=rebooted,
-            rebooted_since=rebooted or operation.rebooted_since,
-        )
 
     @property
     def task(self) -> str:

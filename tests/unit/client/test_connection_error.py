@@ -27,7 +27,7 @@ class Hello(http.server.BaseHTTPRequestHandler):
 
     def _answer(self) -> None:
         self.rfile.read(int(self.headers.get("content-length", 0)))
-        body = b'{"email": "a@example.com", "access_token": "t"}'
+        body = b'{"email": "a@example.com", "access_token": "t", "refresh_token": "r"}'
         self.send_response(200)
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(body)))

@@ -164,11 +164,11 @@ def test_login_token_is_used_for_later_requests() -> None:
     def answer(request: httpx.Request) -> httpx.Response:
         if request.url.path == "/api/auth/login":
             assert json.loads(request.content) == {"email": "a@example.com", "password": "p"}
-            return httpx.Response(200, json={"access_token": "new"})
+            return httpx.Response(200, json={"access_token": "new", "refresh_token": "r"})
         return httpx.Response(200, json={"agent_id": "x", "token": request.headers["authorization"]})
 
     with client(answer) as made:
-        assert made.login("a@example.com", "p") == ("new", "")
+        assert made.login("a@example.com", "p") == ("new", "r")
         assert made.agent("x") == {"agent_id": "x", "token": "Bearer new"}
 
 

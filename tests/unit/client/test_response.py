@@ -50,7 +50,7 @@ def test_choices_of_a_newer_control_plane_are_taken_as_they_are() -> None:
     assert read.hooks == [Hook(stage="between", script_id="s")]  # type: ignore[arg-type]
 
 
-def test_field_missing_from_an_older_control_plane_gets_its_default() -> None:
+def test_a_missing_field_gets_its_default() -> None:
     values = {name: value for name, value in asdict(ORDER).items() if name != "hooks"}
     assert record(PatchOperation, values).hooks == []
 

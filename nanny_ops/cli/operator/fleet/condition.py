@@ -1,4 +1,4 @@
-"""The condition and the story in a row of a guest or a host; a control plane before 0.7.0 sends neither."""
+"""The condition and the story in a row of a guest or a host."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any

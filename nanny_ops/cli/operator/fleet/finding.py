@@ -1,7 +1,6 @@
 """``nanny-ops finding``: what the control plane has noticed by itself."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import asdict
 from typing import Annotated, get_args
 
@@ -44,8 +43,7 @@ def list_findings(
     with connect() as client:
         _show(client.findings(limit, state=state, kind=kind), as_json=as_json)
         if state == "open" and not as_json:
-            with suppress(NotFound):  # a control plane of an earlier release
-                warn(*(gap.describe() for gap in client.finding_gaps() if kind in {"", gap.kind}))
+            warn(*(gap.describe() for gap in client.finding_gaps() if kind in {"", gap.kind}))
 
 
 @app.command("mute")

@@ -1,7 +1,6 @@
 """``nanny-ops snapshot``: snapshots and backups that orders made, the rollback to one, and the removal of old ones."""
 
 import uuid
-from contextlib import suppress
 from dataclasses import asdict, replace
 from typing import Annotated, Any, get_args
 
@@ -155,9 +154,8 @@ def prune(
         body |= {name: value for name, value in where.items() if value}
         response = client.prune(body)
         if dry_run and response.orders:
-            with suppress(NotFound):  # a control plane before 0.6.0 names no losses
-                found = client.losses(LossRequest(method="POST", path="/api/prunes", body=body | {"dry": False}))
-                warn(*(loss.text for loss in found.losses if loss.code == NEEDED_SNAPSHOT))
+            found = client.losses(LossRequest(method="POST", path="/api/prunes", body=body | {"dry": False}))
+            warn(*(loss.text for loss in found.losses if loss.code == NEEDED_SNAPSHOT))
         if watch:
             for order in response.orders:
                 client.wait(order.id)

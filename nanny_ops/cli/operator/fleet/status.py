@@ -100,7 +100,7 @@ def _show_attention(items: Sequence[Attention], *, is_for_people: bool) -> None:
 
 
 def _show_items(heading: str, items: Sequence[Attention]) -> None:
-    """Print each item with its record; a control plane before 0.9.0 sends only the detail."""
+    """Print each item with its record, or with its detail if the item is no guest or host."""
     typer.echo(bold(heading))
     for item in items:
         level = "" if item.tone == "ok" else f"{LEVELS.get(item.tone, item.tone)}  "

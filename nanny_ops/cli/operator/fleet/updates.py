@@ -114,7 +114,7 @@ def _has_known_updates(record: Mapping[str, Any]) -> bool:
 
 
 def _security(record: Mapping[str, Any]) -> str:
-    """Format the number of security fixes; an older control plane does not count unrated updates."""
+    """Format the number of security fixes."""
     return "?" if record["security"] is None else at_least(record["security"], record.get("unrated", 0))
 
 

@@ -177,7 +177,7 @@ def _request(nodes: list[str], typed: RawOptions, *, apply: bool) -> dict[str, A
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),
         "until": typed.until,
-        **({"allow_quorum_loss": True} if typed.allow_quorum_loss else {}),  # an older control plane refuses the field
+        **({"allow_quorum_loss": True} if typed.allow_quorum_loss else {}),
         **({"remove_snapshots": True} if typed.remove_snapshots else {}),
         **({"kernel_trial": True} if typed.kernel_trial else {}),
         **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),

@@ -302,8 +302,6 @@ def _print_release(
         typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
         if ended.hint:
             typer.echo(printable(ended.hint), err=True)
-        elif ended.pinned or ended.unpinned_on:  # a control plane before 0.9.0
-            typer.echo("The next patch removes its apt pin.", err=True)
     else:
         typer.echo(printable(f"{ended.package} is no longer held for {_row(ended)['where']}."))
         if ended.id not in {hold.id for hold in before}:
@@ -338,15 +336,7 @@ def _release(client: Client, key: str, where: str) -> PackageException:
         target_id = pick(client.inventory("guests", ALL), where, GUEST_NAMES, "guest")["id"]
     except NotFound:
         target_id = find_agent(client, where)["agent_id"]
-    try:
-        return client.release_suspect(key, target_id)
-    except NotFound as error:
-        if error.field:
-            raise
-        raise Conflict(
-            f"A control plane before 0.6.0 can release {hold.label} only for all of {hold.applies_to}; "
-            f"upgrade it, or leave out {where}."
-        ) from error
+    return client.release_suspect(key, target_id)
 
 
 def _one_place(*given: str) -> str:
@@ -390,6 +380,6 @@ def _summary(hold: PackageException) -> dict[str, Any]:
 
 
 def _row(hold: PackageException) -> dict[str, Any]:
-    """Return a hold for people; an older control plane does not name what it applies to."""
+    """Return a hold for people."""
     row = _json_row(hold)
-    return row | {"label": hold.label, "binds": hold.binds, "where": hold.applies_to or row["where"]}
+    return row | {"label": hold.label, "binds": hold.binds, "where": hold.applies_to}

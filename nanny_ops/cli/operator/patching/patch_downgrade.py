@@ -15,7 +15,7 @@ from nanny_ops.cli.operator.support.target import HOST_HELP, TargetName, Yes, fi
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines, printable, show, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, NotFound, SettingsError, ValidationFailed
+from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRun
 from nanny_ops.protocol.image_name import short
@@ -110,7 +110,7 @@ def downgrade(
 
 
 def is_patch_of_namesake(line: TypedLine) -> bool:
-    """Return whether the verb and all further words name guests or hosts, which such a line has patched up to 0.6.0."""
+    """Return whether the verb and all further words name guests or hosts, so that the line is a patch."""
     if line.unknown or line.arguments[:1] != [VERB]:
         return False
     try:
@@ -124,13 +124,7 @@ def is_patch_of_namesake(line: TypedLine) -> bool:
 
 def _plan(client: Client, request: dict[str, Any]) -> DowngradePlan:
     """Return the plan of a request. Raises Conflict if the control plane would refuse the request."""
-    try:
-        plan = client.plan_downgrade(request)
-    except ValidationFailed as error:
-        if error.field == "ask":
-            message = "--run and --ask need a control plane of version 0.9.0 or later. Upgrade it, or give --probe."
-            raise Conflict(message) from None
-        raise
+    plan = client.plan_downgrade(request)
     if plan.refusal:
         raise Conflict(plan.refusal)
     return plan
@@ -196,7 +190,7 @@ def _finish(ended: DowngradeRun, code: int, *, as_json: bool) -> NoReturn:
     """Print the result, and exit with ``code``, or with the code of the outcome if that is 0."""
     if as_json:
         show_one(asdict(ended), as_json=True)
-    elif ended.record is None:  # a control plane before 0.9.0
+    elif ended.record is None:  # it has not ended, or stored only its reason
         print_lines([f"{ended.name}: {ended.reason}"])
     else:
         print_lines([f"{ended.name}: {ended.record.headline}", *record_text.lines(ended.record, indent="  ")])

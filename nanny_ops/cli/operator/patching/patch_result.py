@@ -7,7 +7,6 @@ from nanny_ops.cli.terminal.record_view import print_record
 from nanny_ops.cli.terminal.table import print_lines, shortened, show
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.logic import patch_description
-from nanny_ops.protocol.logic.patch_description import Patch
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.result_record import ResultRecord
@@ -18,8 +17,8 @@ PENDING_COLUMNS = {"package": "name", "from": "old_version", "to": "version", "s
 
 
 def record_of(order: PatchOperation) -> ResultRecord:
-    """Return the record of a task that has ended."""
-    return order.record or _from_older_control_plane(order, order.verdict)
+    """Return the record of a task; one that has not ended has only its status."""
+    return order.record or result_record.of(order.status, note=order.reason)
 
 
 def show_task(label: str, order: PatchOperation) -> None:
@@ -30,15 +29,7 @@ def show_task(label: str, order: PatchOperation) -> None:
 
 def show_target(label: str, target: RolloutTarget, order: PatchOperation | None, held: Collection[str] = ()) -> None:
     """Print the result of a rollout's target; ``held`` are the updates of a dry run that a patch would skip."""
-    if target.record:
-        record = target.record
-    elif order is not None:
-        is_rebooted = target.state == "succeeded" and "reboot" in target.orders
-        record = _from_older_control_plane(order, target.verdict, rebooted=is_rebooted)
-    else:
-        verdict = target.verdict or TargetVerdict(level="unknown", changed=None)
-        details = verdict.record() if target.verdict else result_record.of(note=target.reason)
-        record = patch_description.without_patch(target.state, target.outcome, verdict, details)
+    record = target.record or result_record.of(target.state, note=target.reason)
     if target.state == "pending":
         record = record.adding(note=["the run stopped before its end", target.reason])
     _show(label, record, order, held)
@@ -64,23 +55,3 @@ def _show(label: str, record: ResultRecord, order: PatchOperation | None, held: 
 def _refer_to_details(order: PatchOperation, outcome: str | None, verdict: TargetVerdict | None) -> None:
     if outcome not in GOOD or (verdict and verdict.reasons):
         print_lines([f"Details: nanny-ops patch show {shortened(order.id)}"])
-
-
-def _from_older_control_plane(
-    order: PatchOperation, verdict: TargetVerdict | None, *, rebooted: bool = False
-) -> ResultRecord:
-    """Build the record that a control plane before 0.9.0 does not send; before 0.3.0 it has no verdict either."""
-    is_good = order.outcome in GOOD
-    if verdict is None:
-        verdict = TargetVerdict(level="success" if is_good else "failed", changed=None)
-        details = result_record.of(failure=order.lost if is_good else order.reason)
-    else:
-        snapshot = order.report.snapshot_name() if order.report else None
-        is_upgrade = order.release_upgrade is not None
-        actions = verdict.actions(order.target, order.id, snapshot, is_shown=True, is_upgrade=is_upgrade)
-        details = verdict.record().adding(action=actions)
-    if order.is_suspect_outdated:  # the advice has the result of the search
-        details = details.replacing(cause=None)
-    opinion = order.explanation.lines() if order.explanation else []
-    details = details.adding(note=[*order.advice, order.pinned_fixes, *opinion])
-    return patch_description.record(Patch.of(order, rebooted=rebooted), verdict, details)

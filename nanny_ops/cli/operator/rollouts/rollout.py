@@ -48,7 +48,7 @@ def list_rollouts(
     limit: Limit = 50,
 ) -> None:
     """List rollouts, newest first."""
-    # A patch by hand is no rollout to people. Programs of earlier releases look for it here, also by its name.
+    # A patch by hand is no rollout to people. Programs get it in the list, and so does a search by name.
     by_hand = "" if as_json or is_piped() or name else "omit"
     with connect() as client:
         found = client.rollouts(limit, state=state, name=name, by_hand=by_hand)

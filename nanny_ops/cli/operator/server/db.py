@@ -89,7 +89,7 @@ def backup(as_json: AsJson = False) -> None:
     created, size, gone = made.file, made.size, made.deleted
     if as_json:
         typer.echo(json.dumps({"path": str(created), "size_bytes": size, "deleted_count": len(gone)}))
-    else:  # installers of earlier releases read the path from this line
+    else:
         typer.echo(f"{created} ({size} bytes)" + (f"; {len(gone)} old ones deleted" if gone else ""))
 
 

@@ -8,7 +8,7 @@ import httpx
 
 from nanny_ops.cli.terminal import losses
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, NannyError, NotFound
+from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Loss, LossRequest
 
@@ -38,8 +38,6 @@ class AnnouncingClient(Client):
         """Return the losses. Only a dry run fails here; otherwise the request itself reports an error."""
         try:
             found = self.losses(request)
-        except NotFound:
-            return [_unknown("The control plane is older than 0.6.0.")]
         except NannyError as error:
             if losses.IS_DRY_RUN.get():
                 raise

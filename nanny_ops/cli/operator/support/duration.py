@@ -17,7 +17,7 @@ ADVICE = "write 90s, 30m, 1h30m or 2d"
 class Duration:
     """Converts what was typed to a number of ``unit``, in which the default and the bounds are too.
 
-    A number alone is in ``plain``, which differs between options because their earlier releases took only numbers.
+    A number alone is in ``plain``, which differs between options.
     """
 
     unit: str = "s"

@@ -152,6 +152,6 @@ def claims(token: str) -> dict[str, Any]:
 
 
 def _same(credential: Credential, other: Credential) -> bool:
-    """Return whether two credentials are of one session; an older control plane's tokens have none in common."""
+    """Return whether two credentials are of one session."""
     own, others = (str(claims(one.token).get("jti")).removeprefix(BY_ROOT) for one in (credential, other))
     return credential.url == other.url and own == others

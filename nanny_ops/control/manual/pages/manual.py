@@ -7,7 +7,6 @@ from fastapi import Response
 from markupsafe import Markup
 
 from nanny_ops.control.console import directory
-from nanny_ops.control.console.moved_pages import MOVED
 from nanny_ops.control.console.navigation import manual_url
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.manual import content
@@ -74,8 +73,6 @@ async def show_contents(visit: AsVisit) -> Response:
 @directory.page("Page of the manual", "README")
 async def show_manual(visit: AsVisit, name: str) -> Response:
     """Show a page of the manual, or serve one of its images."""
-    if moved := MOVED.get(name.removesuffix(".md")):
-        return visit.redirect(manual_url(moved))
     found = content.files().get(name) or content.files().get(name := f"{name}.md")
     if found is None:
         raise NotFound("The manual has no such page. Use the search, or choose Manual at the top.")

@@ -35,7 +35,7 @@ class Site:
         self.api, self.control = fleet, fleet.app.state.control
         self.named: list[Loss] = []
         #: Lets the routes that are new in 0.6.0 be unknown.
-        self.is_old = False
+        self.cannot_ask = False
         self.control.database.write_now(
             lambda tx: user_store.change(tx, user_store.by_email(tx, EMAIL).id, is_admin=True)
         )
@@ -97,7 +97,7 @@ class Site:
 
     def _answer(self, request: httpx.Request) -> httpx.Response:
         path = request.url.raw_path.decode()
-        if self.is_old:
+        if self.cannot_ask:
             path = path.replace("/api/losses", "/api/unknown")
         found = self.api.request(request.method, path, content=request.read(), headers=dict(request.headers))
         return httpx.Response(found.status_code, headers=dict(found.headers), content=found.content)

@@ -233,19 +233,19 @@ def test_the_reboot_that_asks_can_be_forced(site: Site) -> None:
 
 @pytest.mark.safeguard
 @pytest.mark.parametrize(
-    ("line", "is_old", "code"),
+    ("line", "cannot_ask", "code"),
     [("reboot pve1", False, 0), ("agent revoke pve1", True, 1), ("schedule remove none", False, 1)],
 )
 def test_a_dry_run_changes_nothing_and_fails_if_the_loss_is_unknown(
-    site: Site, line: str, is_old: bool, code: int
+    site: Site, line: str, cannot_ask: bool, code: int
 ) -> None:
-    site.is_old, before = is_old, site.rows()
+    site.cannot_ask, before = cannot_ask, site.rows()
     assert site.run(f"{line} --dry-run").exit_code == code
     assert site.rows() == before
 
 
-def test_an_older_control_plane_gets_the_request_with_an_unknown_loss(site: Site) -> None:
-    site.is_old = True
+def test_a_request_whose_loss_cannot_be_read_is_sent_with_a_warning(site: Site) -> None:
+    site.cannot_ask = True
     site.must("agent revoke pve1")
     assert [loss.code for loss in site.named] == ["unknown"]
     assert site.rows()["agents", "a1"]["status"] == "revoked"

@@ -12,6 +12,7 @@ from nanny_ops.protocol.package_exception import PackageException, UnaffectedOrd
 MADE = PackageException(
     id="exception-1", package="nginx", reason="r", scope="group", tag="web", agent_id="", guest_id="",
     created_by="user-1", created_at="2026-01-31T02:00:00Z", expires_at=None, removed_at=None, active=True,
+    applies_to="the tag web",
 )  # fmt: skip
 
 
@@ -23,7 +24,7 @@ def test_contradictions_are_refused_before_anything_is_sent(more: list[str]) -> 
 
 def test_hold_row_shows_scope_and_expiry() -> None:
     row = hold._row(MADE)
-    assert (row["where"], row["ends"]) == ("group web", "when removed")
+    assert (row["where"], row["ends"]) == ("the tag web", "when removed")
 
 
 def test_hold_change_prints_affected_and_unaffected_orders(capsys: pytest.CaptureFixture[str]) -> None:

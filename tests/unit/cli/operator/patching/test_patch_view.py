@@ -7,8 +7,11 @@ import pytest
 
 from nanny_ops.cli.operator.patching import patch_result, patch_wait
 from nanny_ops.cli.operator.patching.patch_view import idle_notice, show_order, summary
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.application import ImageUpdate
 from nanny_ops.protocol.downgrade import Downgrade
+from nanny_ops.protocol.logic import patch_description
+from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import Interrupted, PatchReport, Protection, SavedEvidence
 from nanny_ops.protocol.text.clock import now, stamp
@@ -19,6 +22,13 @@ ENDED = replace(
     ORDER, status="failed", outcome="script_failed", reason="It ended with 4.", exit_code=4, duration=1240,
     target="lxc:101", mode="dry-run", created_at="2026-01-31T02:00:00.123Z", finished_at="2026-01-31T02:00:02Z",
 )  # fmt: skip
+
+
+def with_record(order: PatchOperation) -> PatchOperation:
+    """Return a task with the record that the control plane makes of its report."""
+    patch = patch_description.Patch(outcome=order.outcome, report=order.report)
+    verdict = TargetVerdict(level="success" if order.outcome in GOOD else "failed", changed=None)
+    return replace(order, record=patch_description.record(patch, verdict, result_record.of()))
 
 
 def told(operation: PatchOperation) -> dict[str, object]:
@@ -168,7 +178,7 @@ def test_a_failed_pull_is_a_failed_update_only_if_an_update_is_known(
 ) -> None:
     image = ImageUpdate(project="shop", service="web", image="app:1", why="not_pulled", digest=digest)
     order = replace(ENDED, mode="apply", outcome="nothing_to_do", report=PatchReport(images=[image]))
-    patch_result.show_task("web1", order)
+    patch_result.show_task("web1", with_record(order))
     assert capsys.readouterr().out.splitlines()[0] == f"web1: {words} of app:1 failed"
     assert patch_wait.has_failed_updates(order)
 
@@ -182,6 +192,6 @@ def test_a_repair_that_lasts_is_named(
     damage = Interrupted(what="nginx (unpacked)", repaired=repaired)
     report = PatchReport(interrupted=damage, rolled_back=outcome == "rolled_back")
     order = replace(ENDED, mode="apply", outcome=outcome, report=report)
-    patch_result.show_task("web1", order)
+    patch_result.show_task("web1", with_record(order))
     show_order(order, as_json=False)
     assert capsys.readouterr().out.count(damage.what) == count

@@ -1,22 +1,19 @@
-"""The collection of each release, and today's, patches through today's control plane and says why a patch failed."""
+"""The collection patches through the control plane, and says why a patch failed."""
 
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import httpx
-import pytest
 
 from nanny_ops.control.db.transaction import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation
 from nanny_ops.protocol.explanation import Explanation
 from nanny_ops.protocol.text.clock import now
-from tests.integration.collection.conftest import COLLECTIONS, PATIENCE, Ansible, Play, task
+from tests.integration.collection.conftest import PATIENCE, Ansible, Play, task
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
-from tests.support import released
 from tests.support.waiting import until
 
 OPENSSL = {"name": "openssl", "version": "3.0.15-1", "old_version": "3.0.14-1", "action": "upgrade"}
@@ -49,27 +46,17 @@ def add_opinion(server: Server, order_id: str) -> None:
     server.in_store(settle)
 
 
-@pytest.mark.parametrize("version", [*released.RELEASED, "today"])
 def test_a_collection_patches_and_names_the_reason_of_a_failure(
-    version: str, ansible: Ansible, server: Server, admin: httpx.Client, enrol: Callable[..., Agent], tmp_path: Path
+    ansible: Ansible, server: Server, admin: httpx.Client, enrol: Callable[..., Agent]
 ) -> None:
-    collections = COLLECTIONS
-    if version != "today":
-        collections = released.extract(version, tmp_path, "ansible/collections") / "ansible/collections"
     agent = enrol(platform="debian", platform_family="debian")
     tasks = [
         task(name, "operation", agent_id=agent.id, mode="apply") | {"ignore_errors": True}
         for name in ("patched", "failed", "explained")
     ]
 
-    released_names = {
-        "NANNY_OPS_URL": ansible.url,
-        "NANNY_OPS_TOKEN": ansible.token,
-        "NANNY_URL": "",
-        "NANNY_TOKEN": "",
-    }
     with ThreadPoolExecutor() as pool:
-        playing = pool.submit(ansible.play, tasks, ANSIBLE_COLLECTIONS_PATH=str(collections), **released_names)
+        playing = pool.submit(ansible.play, tasks)
         end_order(agent, take_order(agent, playing), {"success": True, "package_list": [OPENSSL]})
         failed = take_order(agent, playing)
         end_order(agent, failed, FAILURE)
@@ -81,15 +68,7 @@ def test_a_collection_patches_and_names_the_reason_of_a_failure(
     assert play["patched"].changed
     assert play["patched"].result["operation"]["outcome"] == "ok"
     assert play["explained"].result["operation"]["explanation"]["cause"] == OPINION.cause
-    if version == "today":
-        for name in ("failed", "explained"):
-            assert REASON.removesuffix(".").lower() in play[name].result["msg"].partition("Failure: ")[2].lower()
-        assert play["failed"].result["operation"]["explanation"] is None
-    else:
-        assert play["failed"].result["msg"].endswith(f"disk_full. {REASON}")
-        assert REASON in play["explained"].result["msg"]
-
-    # Other callers keep the field as it was released, and the collection misses nothing else.
-    as_others_see_it = admin.get(f"/api/patches/{failed}").json()
-    assert as_others_see_it == play["failed"].result["operation"] | {"explanation": None}
-    assert "reason" not in admin.get(f"/api/patches/{explained}").json()["explanation"]
+    for name in ("failed", "explained"):
+        assert REASON.removesuffix(".").lower() in play[name].result["msg"].partition("Failure: ")[2].lower()
+    assert play["failed"].result["operation"]["explanation"] is None
+    assert admin.get(f"/api/patches/{failed}").json() == play["failed"].result["operation"]
