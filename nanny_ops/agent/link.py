@@ -16,7 +16,6 @@ from nanny_ops.agent.client import ApiClient
 from nanny_ops.errors import NannyError, Rejected, Unreachable
 from nanny_ops.protocol.agents.realtime import (
     CHANNELS,
-    RELEASED_CHANNELS,
     SILENCE,
     V1_CHANNELS,
     About,
@@ -178,16 +177,13 @@ class Link:
         return reason
 
     async def _subscribe(self, greeting: Connected) -> None:
-        """Subscribe to all channels that the control plane knows; an older one refuses newer channels."""
-        for channels in (CHANNELS, RELEASED_CHANNELS):
-            try:
-                await self._bind(greeting, channels)
-            except Rejected as error:
-                if error.details.get("status") not in {400, 422}:
-                    raise
-            else:
-                return
-        await self._bind(greeting, V1_CHANNELS)
+        """Subscribe to all channels, or to those of version 1 of the API if the control plane refuses the others."""
+        try:
+            await self._bind(greeting, CHANNELS)
+        except Rejected as error:
+            if error.details.get("status") not in {400, 422}:
+                raise
+            await self._bind(greeting, V1_CHANNELS)
 
     async def _bind(self, greeting: Connected, channels: Sequence[str]) -> None:
         body = Subscribe(clientId=greeting.clientId, subscriptions=[*channels], process=self._process)

@@ -74,7 +74,7 @@ class OrderSession:
     async def look_for_guest(self) -> None:
         """Let the control plane pass the order on if its guest is on another node. Raises as :meth:`begin`.
 
-        The order goes on here if Proxmox VE does not say, or if an older control plane grants the start. Its job then
+        The order goes on here if Proxmox VE does not say, or if the control plane grants the start. Its job then
         reports what it finds.
         """
         if self._offline or self._proxmox is None or (vmid := vmid_of(self.order)) is None:

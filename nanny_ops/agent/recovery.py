@@ -18,7 +18,7 @@ from nanny_ops.protocol.text.clock import stamp
 
 log = logging.getLogger(__name__)
 PATH = "/api/operations"
-#: Statuses of a control plane from before these routes.
+#: Statuses of a control plane that has only version 1 of the API.
 _NO_ROUTE = frozenset({404, 405})
 
 

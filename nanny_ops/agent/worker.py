@@ -296,15 +296,9 @@ class Worker:
 
 
 def kind_of(record: dict[str, Any]) -> Kind | None:
-    """Return the kind of an order; control planes up to 0.1.0 do not name it, so it is taken from the fields."""
+    """Return the kind of an order; version 1 of the API does not name it, so it is taken from the fields."""
     if "kind" in record:
         return record["kind"] if record["kind"] in KINDS else None
     if "mode" in record and "script_id" in record:
         return "patch"
-    if "release_id" in record:
-        return "update"
-    if "requested_at" in record:
-        return "reboot"
-    if "snapshots" in record:
-        return "prune"
     return "investigation" if "user_prompt" in record else None

@@ -69,7 +69,7 @@ def is_outage(symptom: Regression) -> bool:
 
 def direct(symptom: Regression) -> Cause | None:
     """Return the update against which there is direct evidence; None if there is no such update."""
-    if symptom.other_cause or symptom.later_changes or symptom.is_unsteady:
+    if symptom.is_weak or symptom.later_changes or symptom.is_unsteady:
         return None
     if error_causes.says(error_causes.OF_MACHINE, symptom.quote):
         return None

@@ -70,17 +70,11 @@ class SuspectedUpdate:
     #: Its source package; empty if that is unknown.
     source: Name = ""
     #: As in ``Suspect``; or called (its program is run), module (it is imported), dependency (a common library, or one
-    #: that is needed indirectly), server (a database or a proxy; only from agents before 0.9.0). ``named`` owns a
-    #: file that cannot be loaded; older agents also say that of any file in an error.
+    #: that is needed indirectly). ``named`` owns a file that cannot be loaded.
     why: Word = ""
     patch_id: Name = ""
     #: False once a downgrade, a rollback or a newer update has replaced that version.
     is_installed: bool = True
-    #: Whether the subject had worked with that version. Only a control plane of 0.8.0 reads it. Newer agents set it
-    #: for each update but the cause, so that such a control plane holds no other update.
-    has_worked: bool = False
-    #: Sent only by agents of 0.8.0.
-    is_assumed: bool = False
     #: Whether the symptom has also shown while that version was taken back.
     is_cleared: bool = False
     #: Whether a newer version has replaced it, and whether its service has not been restarted since any replacement.
@@ -99,7 +93,7 @@ class SuspectedUpdate:
 class LaterChange:
     """A change since the patch that no patch has made."""
 
-    #: ``package`` or ``configuration``; agents of 0.7.0 also send the ``stop`` of another service.
+    #: ``package`` or ``configuration``.
     kind: Word
     #: The name of the package or service, or the path of the file.
     name: Name
@@ -131,7 +125,7 @@ class Regression:
     #: The first and the latest failure. A new error of an open symptom has the same key and a later ``since``.
     since: Word = ""
     last_at: Word = ""
-    #: The latest success of a job or request; empty if none is known, and from agents before 0.9.0.
+    #: The latest success of a job or request; empty if none is known.
     worked_at: Word = ""
     #: A sentence on what fails, and one on how it was before.
     text: Sentence = ""
@@ -139,27 +133,18 @@ class Regression:
     #: Null for a state.
     count_before: Tally | None = None
     count_since: Tally | None = None
-    #: How often it failed: runs, requests, crashes or log lines; for a state, checks. 0 from agents before 0.9.0.
+    #: How often it failed: runs, requests, crashes or log lines; for a state, checks. 0 if unknown.
     failures: Count = 0
-    #: Whether its service has answered no request since. Null for other signals, and from agents before 0.9.0.
+    #: Whether its service has answered no request since. Null for other signals, and if unknown.
     fails_every_request: bool | None = None
     #: Whether it is a state that also changes in normal operation.
     is_unsteady: bool = False
-    #: ``crashed``, ``not_started`` or empty, by the init system or Docker. Null from agents before 0.9.0.
+    #: ``crashed``, ``not_started`` or empty, by the init system or Docker. Null if unknown.
     how_ended: Word | None = None
     #: A masked line of a log.
     quote: Sentence = ""
-    #: Whether the error points into faulty code. Only a control plane of 0.8.0 reads it.
-    is_defect: bool | None = None
-    #: Only agents of 0.8.0 send a guess at a cause outside the patch. Newer agents send a fixed sentence
-    #: if there is no direct evidence, so that a control plane of 0.8.0 blames no update.
-    other_cause: Sentence = ""
-    #: False only from agents of 0.8.0.
-    is_cause_certain: bool = True
-    #: Whether there is no direct evidence against an update. Only a control plane of 0.7.0 reads it.
+    #: Whether the node found no direct evidence against an update, or could not read all that may show another cause.
     is_weak: bool = False
-    #: Whether a client could have brought it about, as with failed requests. Only a control plane of 0.7.0 asks that.
-    strangers_can_cause: bool = False
     #: The updates that its service uses, the closest first. The list may be incomplete.
     suspects: Annotated[list[SuspectedUpdate], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
     #: What somebody else has changed in its service's settings, code or packages.
@@ -183,7 +168,7 @@ class RegressionCheck:
     unread: Annotated[list[Sentence], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
     #: A sentence for each part that no check can see, such as cron jobs whose outcome is logged nowhere.
     unwatched: Annotated[list[Sentence], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
-    #: The keys of the order's ``tested`` symptoms that it could observe; null without any, and from older agents.
+    #: The keys of the order's ``tested`` symptoms that it could observe; null without any.
     tested: Annotated[list[Name], MaxLen(MAX_ENTRIES)] | None = None
     #: With ``tested``: the seconds by which the target's clock, which dates the symptoms, is ahead of the node's.
     clock_ahead: Annotated[int, Ge(-(2**31)), Le(2**31)] = 0

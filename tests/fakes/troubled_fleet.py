@@ -68,7 +68,6 @@ class TroubledFleet(PackagedFleet):
             text="The job export.service fails.",
             before="It had succeeded 7 times.",
             quote=LOG_LINE,
-            is_defect=False,
             how_ended=CRASHED,
             suspects=[
                 SuspectedUpdate(name=one, source=one, version=str(has[one]), why="unit", patch_id=patch)

@@ -55,6 +55,7 @@ class UpdatingAgent:
         given = {
             "id": order_id, "agent_id": AGENT, "release_id": "nanny-agent-2.0", "version": "2.0", "sha256": sha256,
             "size": len(CONTENT), "url": "/api/releases/nanny-agent-2.0/archive", "status": "pending", "force": False,
+            "kind": "update",
         }  # fmt: skip
         return self.plane.add({**given, **values})
 

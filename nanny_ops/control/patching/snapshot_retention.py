@@ -5,7 +5,6 @@ allows no ``prune`` or works offline. It knows neither their expiries nor the se
 which it removes none before its time; agents of all releases obey those.
 """
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -26,9 +25,6 @@ from nanny_ops.protocol.agents.feature import PRUNE
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, SNAPSHOT_HOURS, PatchOptions
 from nanny_ops.protocol.patch_report import PatchReport, Step, restored
 from nanny_ops.protocol.text.plural import counted
-
-#: The sentence in which agents before 0.6.0 say how many snapshots their job has removed; they report no names.
-_REMOVED = re.compile(r"(\d{1,4}) snapshot")
 
 
 def hours_of(options: PatchOptions) -> int:
@@ -70,20 +66,6 @@ def warnings(tx: Tx, options: PatchOptions, agent: Agent, vmid: int, start: date
     return [
         f"A successful patch removes {join_names(names)} early, because it keeps only {counted(count, 'snapshot')}."
     ]
-
-
-def removed_by(tx: Tx, patch: StoredOrder, report: PatchReport, rows: Sequence[Snapshot]) -> list[str]:
-    """Return the names of what a job has removed; ``rows`` are those of its guest."""
-    step = _release_step(report)
-    said = _REMOVED.match(step.reason) if step and step.outcome == "ok" else None
-    if report.removed or said is None:
-        return report.removed
-    # Its own snapshot has its mark by now, and so have the others if the report is a repeated one.
-    unnamed = int(said[1]) - sum(row.removed_by == patch.id for row in rows)
-    if unnamed <= 0:
-        return []
-    earlier = [row for row in rows if row.operation_id != patch.id and existed_during(row, patch)]
-    return [row.name for row in _removable(tx, earlier, patch.agent_id)[:unnamed]]
 
 
 def existed_during(row: Snapshot, patch: StoredOrder) -> bool:

@@ -34,11 +34,10 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         end = step_end.named(report.end)
         if end is not None and step_end.changed_nothing(end):
             _expire_needless(tx, scope, order.vmid, protection, now)
-    rows = snapshot_store.of_guests(tx, scope, [order.vmid]) if protection or report.removed else []
-    removed = snapshot_retention.removed_by(tx, order, report, rows)
+    rows = snapshot_store.of_guests(tx, scope, [order.vmid]) if report.removed else []
     for known in rows:
         name = backup_name(known.name) if known.kind == "backup" else known.name
-        if name in removed and snapshot_retention.existed_during(known, order):
+        if name in report.removed and snapshot_retention.existed_during(known, order):
             snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason=f"Removed by {order.id}.")
 
 

@@ -57,8 +57,6 @@ EARLIER = frozenset(
 )
 #: The cause of a refusal whose verb the helper does not know.
 UNKNOWN_VERB = "unknown_verb"
-#: Released helpers and daemons have no ``cause``, and know that refusal by the end of its message; never reword it.
-_UNKNOWN_SUFFIX = "is no verb of this helper."
 ANSWERS: dict[str, type] = {kind.__name__: kind for kind in (*get_args(HelperAnswer), UpdateState)}
 #: The reply type of each verb.
 ANSWER_TO: dict[type, type] = {
@@ -99,7 +97,7 @@ def read_verb(content: bytes) -> HelperVerb | UpdateVerb:
         if name in EARLIER:
             raise HelperAway(f"{name} is a verb of an earlier version; its agent will retry.")
         if name not in VERBS:
-            raise VerbRefused(f"{name[:64]!r} {_UNKNOWN_SUFFIX}", cause=UNKNOWN_VERB)
+            raise VerbRefused(f"{name[:64]!r} is no verb of this helper.", cause=UNKNOWN_VERB)
         decoded: Any = msgspec.msgpack.decode(body, type=VERBS[name])
         verb: HelperVerb | UpdateVerb = StartJob(job=decoded) if isinstance(decoded, Job) else decoded
         exact = _encoded(verb) == content
@@ -135,7 +133,7 @@ def read_reply(content: bytes) -> HelperAnswer | UpdateState:
         answer: HelperAnswer | None = None if known is None else msgspec.msgpack.decode(reply.body, type=known)
     except (msgspec.MsgspecError, RecursionError) as error:
         raise MachineError(f"The helper's answer cannot be read: {error}") from error
-    if reply.code == VerbRefused.code and (reply.cause == UNKNOWN_VERB or reply.message.endswith(_UNKNOWN_SUFFIX)):
+    if reply.code == VerbRefused.code and reply.cause == UNKNOWN_VERB:
         raise HelperAway(f"The helper is of another version, and about to be replaced: {reply.message}")
     if reply.code == VerbRefused.code:
         raise VerbRefused(reply.message, outcome=reply.outcome)

@@ -31,7 +31,7 @@ ALLOWED = Policy(operations=frozenset({"reboot", "prune"}))
 REBOOT = {
     "id": "op-1", "agent_id": AGENT, "lxc_id": "", "vmid": "", "reason": "new kernel", "requested_at": "x",
     "status": "pending", "timeout_seconds": 60, "acknowledged_at": "", "completed_at": "", "error_message": "",
-    "target": "host",
+    "target": "host", "kind": "reboot",
 }  # fmt: skip
 
 #: The record of a task that runs a script in a container; a test sets its kind.

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nanny_ops.agent.link import Link
-from nanny_ops.protocol.agents.realtime import CHANNELS, RELEASED_CHANNELS, V1_CHANNELS
+from nanny_ops.protocol.agents.realtime import CHANNELS, V1_CHANNELS
 from tests.fakes.control_plane import AGENT, FakeControlPlane, make_client, no_sleep, patch_record, refuse
 
 CONNECT = b'event: connect\ndata: {"clientId":"c-1"}\n\n'
@@ -115,7 +115,7 @@ def test_a_control_plane_that_knows_only_the_guides_channels_is_asked_for_those(
 
     run = asyncio.run(go())
     asked = [json.loads(one.content)["subscriptions"] for one in run.plane.seen if one.method == "POST"]
-    assert asked == [list(CHANNELS), list(RELEASED_CHANNELS), list(V1_CHANNELS)]
+    assert asked == [list(CHANNELS), list(V1_CHANNELS)]
 
 
 @pytest.mark.rows("G0-RT-05")

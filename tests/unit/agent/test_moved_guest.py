@@ -84,7 +84,7 @@ def test_proxmox_names_the_node_of_containers_and_vms(lab: Lab, tmp_path: Path) 
             assert perform(LocateGuest(access=access, guest=kind, vmid=vmid), jobs_dir=tmp_path).other_node == named
 
 
-def test_with_an_older_control_plane_the_job_reports(tmp_path: Path) -> None:
+def test_the_job_reports_if_the_control_plane_grants_the_start(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
     assert run(bench, elsewhere, ORDER, follows=False)
     assert (bench.machine.starts, len(bench.results)) == ({"op-1": 1}, 1)

@@ -59,7 +59,7 @@ def test_an_updated_file_that_cannot_be_loaded_is_the_cause(signal: str, quote: 
     ],
 )
 def test_an_everyday_error_has_no_cause_although_it_names_an_update(signal: str, quote: str) -> None:
-    assert cause(symptom(signal, quote, is_defect=True)) is None
+    assert cause(symptom(signal, quote)) is None
 
 
 @pytest.mark.safeguard
@@ -67,7 +67,7 @@ def test_an_everyday_error_has_no_cause_although_it_names_an_update(signal: str,
 @pytest.mark.parametrize("line", ['[error] 5#5: *2 open() "/srv/{}" failed', "ValueError: '{}'", "error: {}"])
 @pytest.mark.parametrize("text", [f"{SO}: undefined symbol: x", f"SyntaxError: invalid syntax in {PY}", SEGV])
 def test_request_text_in_a_log_line_gives_no_cause(signal: str, line: str, text: str) -> None:
-    assert cause(symptom(signal, line.format(text), is_defect=True)) is None
+    assert cause(symptom(signal, line.format(text))) is None
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_an_updated_program_is_the_cause_if_it_crashes_or_cannot_start(found: Re
     "fields",
     [
         {"later_changes": [LaterChange(kind="configuration", name="/etc/app.conf")]},
-        {"other_cause": "A disk or a quota is full."},
+        {"is_weak": True},
         {"suspects": [replace(APP, is_cleared=True)]},
         {"suspects": [replace(APP, is_installed=False)]},
         {"suspects": [replace(APP, why="library")]},

@@ -20,8 +20,6 @@ from nanny_ops.protocol.regression import CRASHED, NOT_STARTED, Regression, Susp
 
 #: Changes that are named beside one symptom.
 MAX_CHANGES = 8
-#: For a control plane of 0.8.0, which blames an update for any symptom that has no other cause.
-NO_EVIDENCE = "There is no direct evidence that an update is the cause."
 #: The signals that a program gets for a fault of its own.
 _FAULTS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGILL, signal.SIGBUS, signal.SIGFPE)
 _UNREAD = "The changes since the patch could not be read."
@@ -83,7 +81,7 @@ def gather(
         regression,
         how_ended=how_ended if is_own_program else "",
         later_changes=sorted(later, key=lambda one: one.at)[:MAX_CHANGES],
-        other_cause=NO_EVIDENCE if has_gaps else regression.other_cause,
+        is_weak=has_gaps or regression.is_weak,
     )
     return _with_cause(period, bounded(regression))
 
@@ -124,18 +122,11 @@ def _has_not_started(period: Period, look: Look, service: str, patch: ObservedPa
 
 
 def _with_cause(period: Period, symptom: Regression) -> Regression:
-    """Return a symptom with its patch, and with the fields by which older control planes reach the same verdict."""
+    """Return a symptom with its patch, and with whether it lacks direct evidence."""
     cause = failure_cause.direct(symptom)
     faulty = cause.updates if cause else []
     earlier = [patch for patch in period.patches if patch.began <= seconds(symptom.since)] or period.patches[:1]
     # A foreign update has no order.
     closest = [one.patch_id for one in (faulty or symptom.suspects)[:1]]
     patch = next((one for one in earlier if one.id in closest), earlier[-1])
-    return replace(
-        symptom,
-        patch_id=patch.id,
-        is_weak=cause is None,
-        is_defect=cause is not None and cause.evidence == "load",
-        other_cause="" if cause else NO_EVIDENCE,
-        suspects=[replace(one, has_worked=one not in faulty) for one in symptom.suspects],
-    )
+    return replace(symptom, patch_id=patch.id, is_weak=cause is None)

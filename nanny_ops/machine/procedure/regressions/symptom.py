@@ -63,7 +63,6 @@ def bounded(regression: Regression) -> Regression:
 
     return replace(
         regression,
-        strangers_can_cause=True,  # so that a control plane of 0.7.0 delays a security fix only once
         subject=plain(regression.subject)[:255],
         service=plain(regression.service)[:255],
         text=clean(regression.text, 1024),

@@ -150,7 +150,7 @@ def _as_installed(
     for patch in (one for one in period.installations if one.began >= began):
         for update in patch.updates:
             if update.name == suspect.name and patch.ended < failed_at and changes.is_installed(period, update):
-                return replace(update, why=suspect.why, is_cleared=suspect.is_cleared, has_worked=suspect.has_worked)
+                return replace(update, why=suspect.why, is_cleared=suspect.is_cleared)
     if changes.is_installed(period, suspect):
         return replace(suspect, is_installed=True, is_superseded=False, still_runs=False)
     replaced_at = period.changed_at.get(changes.bare(suspect.name), 0)

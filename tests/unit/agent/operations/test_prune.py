@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.agent.worker import kind_of
 from nanny_ops.machine.interface.verbs import PruneJob
 from nanny_ops.protocol.prune import Doomed, Removal
 from tests.fakes.control_plane import AGENT
@@ -15,12 +14,11 @@ from tests.unit.agent.test_job_operation import ALLOWED, Bench
 
 PRUNE = {
     "id": "op-1", "agent_id": AGENT, "lxc_id": "lxc-101", "vmid": "101", "target": "lxc:101", "status": "pending",
-    "snapshots": [{"name": "nanny-1", "operation_id": "patch-1"}], "timeout_seconds": 60,
+    "snapshots": [{"name": "nanny-1", "operation_id": "patch-1"}], "timeout_seconds": 60, "kind": "prune",
 }  # fmt: skip
 
 
 def test_each_snapshot_is_reported(tmp_path: Path) -> None:
-    assert kind_of(PRUNE) == kind_of({"kind": "prune"}) == "prune"
     bench = Bench(tmp_path)
     bench.machine.outcome = result(removals=[Removal(name="nanny-1", outcome="removed", upid="UPID:x")])
     reported = bench.run(PRUNE)

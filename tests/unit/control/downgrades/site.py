@@ -192,7 +192,6 @@ class Node:
             "subject": "/cart",
             "text": "/cart fails.",
             "quote": "/usr/sbin/nginx: undefined symbol: cart_total" if self.why == "named" else "",
-            "is_defect": False,
             "suspects": suspects,
         }
         if self.has_clients:

@@ -132,10 +132,9 @@ def test_only_a_count_that_somebody_has_set_applies_to_patches() -> None:
     assert options.with_defaults(terms, Settings(snapshot_keep=1)).snapshot_keep == 1
 
 
-@pytest.mark.parametrize("names", [["nanny-1"], []], ids=["current agent", "agent before 0.6.0"])
 @pytest.mark.parametrize("is_read_first", [False, True])
 def test_the_plan_names_what_a_count_removes_and_the_list_names_the_order(
-    fleet: TestClient, names: list[str], is_read_first: bool
+    fleet: TestClient, is_read_first: bool
 ) -> None:
     finish(fleet, place(fleet), "nanny-unproven", release="")
     finish(fleet, place(fleet), "nanny-1")
@@ -149,7 +148,7 @@ def test_the_plan_names_what_a_count_removes_and_the_list_names_the_order(
     order = place(fleet, snapshot_keep=2)
     if is_read_first:
         change(fleet, "nanny-1", state="gone", state_at=clock.now() + timedelta(minutes=1))
-    finish(fleet, order, "nanny-3", "1 snapshot of nanny-ops", removed=names)
+    finish(fleet, order, "nanny-3", "1 snapshot of nanny-ops", removed=["nanny-1"])
     rows = fleet.get("/api/snapshots?past=true").json()["items"]
     (row,) = [row for row in rows if row["state"] != "kept"]
     assert (row["name"], row["state"], row["removed_by"]) == ("nanny-1", "removed", order)

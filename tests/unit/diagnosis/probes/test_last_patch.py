@@ -87,4 +87,4 @@ def test_the_update_of_another_symptom_is_no_cause_of_a_failed_service() -> None
 
 
 def test_a_symptom_with_another_cause_names_no_update() -> None:
-    assert "update of libshop" not in repr(ask(replace(FOUND, other_cause="The disk is full.")).diagnosis)
+    assert "update of libshop" not in repr(ask(replace(FOUND, is_weak=True)).diagnosis)

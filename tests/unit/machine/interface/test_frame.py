@@ -223,12 +223,11 @@ def test_neighbouring_versions_refuse_no_order_of_each_other(name):
     with pytest.raises(HelperAway):
         read_verb(pack([name, {"job_id": "a"}]))
     with pytest.raises(HelperAway):
-        read_reply(content(write_reply(VerbRefused("'GetJob' is no verb of this helper."))))
+        read_reply(content(write_reply(VerbRefused("Unknown.", cause="unknown_verb"))))
 
 
-def test_an_unknown_verb_is_retried_by_its_cause_and_by_released_daemons():
+def test_an_unknown_verb_is_retried_by_its_cause():
     with pytest.raises(VerbRefused) as refused:
         read_verb(pack(["Novelty", {}]))
-    assert refused.value.message.endswith("is no verb of this helper.")
     with pytest.raises(HelperAway):
         read_reply(content(write_reply(VerbRefused("In other words.", **refused.value.details))))

@@ -42,8 +42,6 @@ def test_a_job_that_fails_at_its_first_run_is_a_fact_that_no_control_plane_blame
     found = guest.firm()[JOB]
     assert (found.quote, found.failures, failure_cause.direct(found)) == (NO_NAS, 1, None)
     assert found.is_weak
-    assert found.other_cause
-    assert found.is_cause_certain
 
 
 @pytest.mark.safeguard
@@ -63,15 +61,14 @@ def test_an_exception_has_a_cause_only_if_an_updated_file_cannot_be_loaded(
     assert guest.cause(JOB) == cause
 
 
-def test_a_crash_of_an_updated_program_marks_only_its_update_for_an_older_control_plane(guest: Guest) -> None:
+def test_a_crash_of_an_updated_program_marks_only_its_update(guest: Guest) -> None:
     guest.rows["uses"] = [f"{APP} unit app 0", f"{APP} module other 0"]
     guest.edits = ["source app app", "source other other"]
     guest.patch(app="3", other="3")
     guest.end_service("core-dump", signal.SIGSEGV, SEGV)
     assert guest.cause(APP) == ["app 3"]
     found = guest.firm()[APP]
-    assert (found.is_weak, found.other_cause, found.patch_id) == (False, "", "job-2")
-    assert [one.name for one in found.suspects if not one.has_worked] == ["app"]
+    assert (found.is_weak, found.patch_id) == (False, "job-2")
 
 
 @pytest.mark.safeguard
