@@ -10,6 +10,8 @@ KEPT_DAYS = 30
 
 #: The code of the loss of snapshots whose guest needs attention.
 NEEDED_SNAPSHOT = "needed_snapshot"
+#: The code for what could not be found out; a dry run then fails.
+UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -68,6 +68,8 @@ class FleetOverview:
     paused: list[str] = field(default_factory=list)
     #: The names of the schedules that install updates on guests without a snapshot or backup.
     unprotected_schedules: list[str] = field(default_factory=list)
+    #: The names of the schedules that only scan for updates.
+    scanning_schedules: list[str] = field(default_factory=list)
     #: The guests that need no repair after a failure; their ``tone`` is ok.
     handled: list[Attention] = field(default_factory=list)
     #: The names of the guests and hosts that need repair, also of those that were marked as seen.

@@ -226,6 +226,8 @@ class ReadinessRow:
     order_id: str | None = None
     #: The check that is waiting or running.
     open_check: str | None = None
+    #: Whether an admin has excluded the guest from patching.
+    is_excluded: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -134,6 +134,8 @@ class WorkReport(ReportSummary):
     summary: list[ReportSection] = field(default_factory=list)
     #: Whether it has a section "Needs attention"; null from a control plane before 0.7.0.
     needs_attention: bool | None = None
+    #: Whether a target lacks a security update that is held after a failure, and not by an admin.
+    holds_security_updates: bool = False
     #: The title without the name of the run. Empty from a control plane before 0.9.0.
     headline: str = ""
 

@@ -481,7 +481,8 @@ class Rollout:
     to_repair: list[str] = field(default_factory=list)
     #: The number of targets by the level of their verdict, the worst first.
     verdict_counts: dict[str, int] = field(default_factory=dict)
-    #: As in its report, once it has ended, halted or paused. Null until then, in lists, and in answers to actions.
+    #: As in its report, and also if a security update is held after a failure. Null until it has ended, halted or
+    #: paused, in lists, and in answers to actions.
     needs_attention: bool | None = None
 
 

@@ -23,6 +23,8 @@ from nanny_ops.errors import (
 DONE, FAILED, USAGE, NO_IDENTITY, REFUSED, INTERRUPTED = 0, 1, 2, 3, 6, 130
 #: Only of ``nanny-ops db backup``: the database is missing or empty, so installers go on without a backup.
 NO_DATA = 4
+#: Only of ``nanny-agent leave``: the node has left, but the control plane has not confirmed the revocation.
+NOT_REVOKED = 7
 #: The first matching kind of error applies; everything else is FAILED.
 Codes = tuple[tuple[type[NannyError], int], ...]
 OPERATOR: Codes = (

@@ -22,9 +22,11 @@ IS_DRY_RUN: ContextVar[bool] = ContextVar("is_dry_run", default=False)
 def announced(losses: "Sequence[Loss]") -> Iterator[None]:
     """Surround an act, and print its losses if it succeeds. A dry run prints them and ends before the act."""
     if IS_DRY_RUN.get():
+        from nanny_ops.protocol.loss import UNKNOWN  # help and lists do without it
+
         _show(losses)
         print("This was a dry run; nothing was changed.", file=sys.stderr)
-        raise SystemExit(exit_code.DONE)
+        raise SystemExit(exit_code.FAILED if any(loss.code == UNKNOWN for loss in losses) else exit_code.DONE)
     yield
     if not IS_QUIET.get() and sys.stderr is not None:  # without one, print takes stdout
         _show(losses)

@@ -99,7 +99,7 @@ async def _with_answer_of_node(
         return losses
     agent, force = found
     answer = await reboot_dry_run.ask(control.database, control.clock, agent, person.id, force=force)
-    return [*losses, Loss(code="cluster", text=answer, asks=False)]
+    return [*losses, answer]
 
 
 def _endpoint(request: Request, described: LossRequest) -> Callable[..., Any] | None:

@@ -80,7 +80,7 @@ async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:
         return asdict(await schedule_form_pages.read_definition(visit, schedule, form))
     if act is Act.CHANGE_WINDOW:
         window = await window_api.get_window(keys[0], visit.person, visit.control)
-        return asdict(window_pages.read_definition(visit, window, form))
+        return asdict(window_pages.read_definition(window, form))
     if act is Act.CHANGE_NOTIFICATION:
         return asdict(await notification_pages.read_change(visit, keys[0]))
     if act is Act.CHANGE_SETTINGS:

@@ -21,13 +21,15 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import REBOOT_CHECK
 from nanny_ops.protocol.drain import ClusterReading, DrainSpec
 from nanny_ops.protocol.logic import node_reboot
+from nanny_ops.protocol.loss import UNKNOWN, Loss
 from nanny_ops.protocol.operation import OPEN
 
 #: Seconds to wait for the answer, which is less than a client waits, and between two looks for it.
 TIMEOUT, POLL_INTERVAL = 25.0, 0.2
+_SPARED = "At present the reboot takes no data of Ceph offline, and HA would fence no other node."
 
 
-async def ask(database: Database, clock: Callable[[], datetime], agent: Agent, user_id: str, *, force: bool) -> str:
+async def ask(database: Database, clock: Callable[[], datetime], agent: Agent, user_id: str, *, force: bool) -> Loss:
     """Return the answer of a cluster's node. Raises Conflict if the node would refuse the reboot."""
     check = await _await_check(database, clock, agent, user_id) if not _why_not_asked(agent, clock()) else None
     return await database.read(lambda tx: answer(tx, check, agent, clock(), force=force))
@@ -58,7 +60,7 @@ def place(tx: Tx, agent: Agent, user_id: str, now: datetime) -> StoredOrder:
     return lifecycle.create(tx, order_service.build("drain", agent, draft, user_id, expires_at, now))
 
 
-def answer(tx: Tx, check: StoredOrder | None, agent: Agent, now: datetime, *, force: bool) -> str:
+def answer(tx: Tx, check: StoredOrder | None, agent: Agent, now: datetime, *, force: bool) -> Loss:
     """Return what an ended check and the inventory say. Raises Conflict if the reboot would be refused."""
     reading = reading_of(check) if check else None
     of_node = node_reboot.objection(reading.gates) if reading else ""
@@ -72,10 +74,10 @@ def answer(tx: Tx, check: StoredOrder | None, agent: Agent, now: datetime, *, fo
         unknown = _joined(objection or node_reboot.UNKNOWN, cause, quorum)
         if check is not None and not force and shared_services.of(tx, agent).bind_nodes:
             raise Conflict(f"{unknown} Try again later.")
-        return unknown
-    if objection:
-        return _joined(objection, quorum)
-    return _joined(quorum, "At present the reboot takes no data of Ceph offline, and HA would fence no other node.")
+        return Loss(code=UNKNOWN, text=unknown, asks=False)
+    text = _joined(objection, quorum) if objection else _joined(quorum, _SPARED)
+    is_unknown = bool(quorum) and reading.votes is None and not _is_alone(tx, agent)
+    return Loss(code=UNKNOWN if is_unknown else "cluster", text=text, asks=False)
 
 
 def _about_quorum(tx: Tx, agent: Agent, reading: ClusterReading | None) -> str:
@@ -83,9 +85,13 @@ def _about_quorum(tx: Tx, agent: Agent, reading: ClusterReading | None) -> str:
     if reading and any(gate.name == "quorum" and gate.state != "unknown" for gate in reading.gates):
         return ""
     votes = reading.votes if reading else None
-    if votes is None and len(inventory_store.node_names(tx, agent.cluster_pk or agent.id)) == 1:
+    if votes is None and _is_alone(tx, agent):
         return "The cluster has no other node that could lose quorum."
     return node_reboot.quorum_forecast(votes)
+
+
+def _is_alone(tx: Tx, agent: Agent) -> bool:
+    return len(inventory_store.node_names(tx, agent.cluster_pk or agent.id)) == 1
 
 
 def _joined(*sentences: str) -> str:

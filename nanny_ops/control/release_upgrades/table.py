@@ -7,7 +7,7 @@ from typing import get_args
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import guest_status, missing_agent, own_machine, patch_status, selection
+from nanny_ops.control.fleet import guest_status, left_alone, missing_agent, own_machine, patch_status, selection
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.selection import Candidate
@@ -47,6 +47,8 @@ def check_all(tx: Tx, person: Person, now: datetime) -> FleetCheck:
     pairs = [pair for team_id in person.teams_for("operator", "patch") for pair in _of_team(tx, team_id, now)]
     due = [(candidate, found) for candidate, found in pairs if found.state not in ("current", "unsupported")]
     result = FleetCheck(orders=[], skipped=[])
+    # An admin who has excluded a guest does not expect it to be reachable.
+    due = [(candidate, found) for candidate, found in due if not found.is_excluded or _is_reachable(candidate)]
     for candidate, found in sorted(due, key=lambda pair: pair[1].checked_at or ""):
         try:
             if len(result.orders) >= MAX_ORDERS:
@@ -68,6 +70,10 @@ def check_all(tx: Tx, person: Person, now: datetime) -> FleetCheck:
         except Conflict as error:
             result.skipped.append(f"{found.name}: {error.message}")
     return result
+
+
+def _is_reachable(candidate: Candidate) -> bool:
+    return candidate.agent is not None and (candidate.guest is None or candidate.guest.status == "running")
 
 
 def _of_team(tx: Tx, team_id: str, now: datetime) -> Iterator[tuple[Candidate, ReadinessRow]]:
@@ -105,6 +111,7 @@ def _of_team(tx: Tx, team_id: str, now: datetime) -> Iterator[tuple[Candidate, R
                 checked_at=last.at if last else None,
                 order_id=last.order_id if last else None,
                 open_check=checks.get((agent_id, item.target)),
+                is_excluded=left_alone.exclusion_of(item.guest, now) is not None,
             ),
         )
 

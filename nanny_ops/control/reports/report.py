@@ -140,6 +140,7 @@ def build(
         sections=[_section(section, zone) for section in _in_full(parts) if section.items],
         summary=[_section(section, zone) for section in summary if section.items],
         needs_attention=bool(attention),
+        holds_security_updates=any(entry.has_held_fixes for entry in parts.entries),
         targets=targets,
         verdict_counts=verdicts.count(map(verdict_of, targets)),
     )

@@ -232,7 +232,8 @@ def _with_attention(tx: Tx, person: Person, rollout_id: str, control: State) -> 
         subject = report_subject.get(tx, person, rollout.id, now)
     except NotFound:  # a schedule has planned it ahead of a run, or the run is no longer stored
         return replace(rollout, needs_attention=rollout.outcome != "ok")
-    return replace(rollout, needs_attention=report_service.build(tx, subject, control.settings, now).needs_attention)
+    report = report_service.build(tx, subject, control.settings, now)
+    return replace(rollout, needs_attention=report.needs_attention or report.holds_security_updates)
 
 
 def _with_settings(request: RolloutRequest, control: State) -> RolloutRequest:

@@ -1,17 +1,14 @@
 """The window of a schedule that was given a time: it is added, changed and deleted with its schedule."""
 
-from collections import Counter
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from itertools import count
-from zoneinfo import available_timezones
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import proxmox_store, selection_store
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
-from nanny_ops.control.windows import occurrence, window_service
+from nanny_ops.control.windows import node_zone, occurrence, window_service
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.control.windows.store import Window
@@ -56,7 +53,7 @@ def define(tx: Tx, team_id: str, name: str, old: Schedule | None, timing: Timing
     new = replace(
         base,
         cron=timing.time,
-        time_zone=timing.time_zone or zone_of_nodes(tx, team_id),
+        time_zone=timing.time_zone or node_zone.of_team(tx, team_id),
         duration_seconds=timing.duration_seconds or NIGHT_SECONDS,
         blackouts=timing.blackouts or base.blackouts,
     )
@@ -64,13 +61,6 @@ def define(tx: Tx, team_id: str, name: str, old: Schedule | None, timing: Timing
     if others := [user.name for user in users if old and user.id != old.id]:
         raise Conflict(f"The schedule '{others[0]}' uses the window '{base.name}' too; change that window instead.")
     return new
-
-
-def zone_of_nodes(tx: Tx, team_id: str) -> str:
-    """Return the time zone of most nodes, in which Proxmox VE reads its own schedules; UTC if none is known."""
-    scopes = sorted({scope for scope, _ in selection_store.reporting(tx, [team_id])})
-    zones = Counter(node.body.get("timezone") for scope in scopes for node in proxmox_store.nodes_in(tx, scope))
-    return next((zone for zone, _ in zones.most_common() if zone and zone in available_timezones()), "UTC")
 
 
 def assume(tx: Tx, old: Schedule | None, night: Occurrences) -> str:

@@ -1,11 +1,12 @@
 """Windows: create, list, change, delete and preview them."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Path, Query, Response
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
@@ -13,10 +14,11 @@ from nanny_ops.control.schedules import conflict
 from nanny_ops.control.state import Control, State
 from nanny_ops.control.support.computation import compute
 from nanny_ops.control.windows import calendar as window_calendar
-from nanny_ops.control.windows import occurrence, window_service
+from nanny_ops.control.windows import node_zone, occurrence, window_service
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.occurrence import Occurrences
-from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
+from nanny_ops.control.windows.store import Calendar
+from nanny_ops.protocol.window import Time, Window, WindowPreview, WindowRequest
 
 router = Router(prefix="/api/windows", tags=["schedules"])
 EXAMPLES: dict[str, Any] = {
@@ -49,6 +51,9 @@ class WindowDefinition(WindowRequest):
     """A window; unknown fields are refused, since a misspelt blackout would have no effect."""
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+    #: By default a new window has the time zone of the nodes, and a stored one keeps its own.
+    time_zone: Time = ""
 
 
 Definition = Annotated[WindowDefinition, Body(openapi_examples=EXAMPLES)]
@@ -116,15 +121,16 @@ async def delete_window(window_id: Key, person: AsPerson, control: Control) -> N
 
 async def read_definition(control: State, person: Person, body: WindowRequest, key: str = "") -> Occurrences:
     """Check a definition and read its calendars, outside the writer; nothing is fetched without the role."""
-    now, stored = control.clock(), []
-    if key:
-        stored = await control.database.read(
-            lambda tx: window_store.calendars(
-                tx, window_service.WINDOWS.get_to_change(tx, person, key, body.team_id), content=True
-            )
-        )
-    else:
-        person.team_for("operator", "patch", body.team_id)
+
+    def read(tx: Tx) -> tuple[str, list[Calendar]]:
+        if key:
+            old = window_service.WINDOWS.get_to_change(tx, person, key, body.team_id)
+            return body.time_zone or old.definition.time_zone, window_store.calendars(tx, old, content=True)
+        team_id = person.team_for("operator", "patch", body.team_id)
+        return body.time_zone or node_zone.of_team(tx, team_id), []
+
+    time_zone, stored = await control.database.read(read)
+    now, body = control.clock(), replace(body, time_zone=time_zone)
     await compute(person.id, lambda: occurrence.check(body, now))
     found = Occurrences(*await window_calendar.read_all(body, stored, now))
     await compute(person.id, lambda: occurrence.check_opens(found, now))

@@ -71,7 +71,7 @@ def test_a_setting_that_the_new_nginx_rejects_is_found_without_a_change_of_the_g
     before = guest.sh(state)
     code, said = typed(site, "release-upgrade", "check", str(guest.vmid))
     said = " ".join(said.split())
-    assert code == 0, said
+    assert code == 1, said
     assert "Blocker: configuration" in said, said
     assert 'unknown directive "ssl" in /etc/nginx/conf.d/old.conf:1' in said
     assert (guest.sh(state), guest.page()) == (before, f"8.2: {DATA}")

@@ -82,14 +82,15 @@ def may_have_agent(member: Member, pmxcfs_root: Path) -> bool:
 
 def run_on(members: Sequence[Member], pmxcfs_root: Path, command: str, stdin: bytes = b"") -> list[str]:
     """Run a shell command on each node in turn and print its output; return the nodes on which it has failed."""
-    return [member.name for member in members if not _run_on(member, pmxcfs_root, command, stdin)]
+    return [member.name for member in members if exit_code_on(member, pmxcfs_root, command, stdin) != 0]
 
 
-def _run_on(member: Member, pmxcfs_root: Path, command: str, stdin: bytes) -> bool:
+def exit_code_on(member: Member, pmxcfs_root: Path, command: str, stdin: bytes = b"") -> int | None:
+    """Run a shell command on a node and print its output; return its exit code, or None if it has none."""
     print(f"\n{member.name}:", flush=True)
     if not (member.online and member.address):
         print("  It is offline.")
-        return False
+        return None
     argv = [*ssh_to(member, pmxcfs_root), shlex.join(["sh", "-c", command])]
     done = run(argv, timeout=DEADLINE, stdin=stdin, env=environment())
     lines = [plain(line) for line in done.stdout.decode(errors="replace").splitlines() if line]
@@ -98,4 +99,4 @@ def _run_on(member: Member, pmxcfs_root: Path, command: str, stdin: bytes) -> bo
     if done.exit_code == NO_CONNECTION:
         lines.append(f"SSH to {member.name} failed; 'pvecm updatecerts' on both nodes renews their trust.")
     print(*(f"  {line}" for line in lines), sep="\n", flush=True)
-    return done.exit_code == 0
+    return done.exit_code

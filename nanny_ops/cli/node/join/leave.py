@@ -15,7 +15,7 @@ from nanny_ops.cli.node.join.cluster import Cluster
 from nanny_ops.cli.node.join.join import READ_TOKEN, read_cluster, require_quorum, require_root
 from nanny_ops.cli.node.join.step import Step
 from nanny_ops.cli.node.status import NOBODY, agent_id_of
-from nanny_ops.cli.terminal.exit_code import DONE, FAILED
+from nanny_ops.cli.terminal.exit_code import DONE, FAILED, NOT_REVOKED
 from nanny_ops.errors import MachineError, NannyError
 from nanny_ops.helper import settings as helper_settings
 from nanny_ops.machine import remains
@@ -52,7 +52,8 @@ def leave(settings: Settings, dependencies: Dependencies, options: argparse.Name
         return DONE
     if not options.yes and not step.is_confirmed():
         return FAILED
-    if failed := cluster.run_on(others, settings.pmxcfs_root, REMOTE):
+    codes = {member.name: cluster.exit_code_on(member, settings.pmxcfs_root, REMOTE) for member in others}
+    if failed := [name for name, code in codes.items() if code not in {DONE, NOT_REVOKED}]:
         advice = "Run this again when that is fixed, or without --cluster for this node alone."
         raise MachineError(f"Not left: {', '.join(failed)}; so {removal.name} keeps its agent too. {advice}")
     if others:  # their tokens are gone, so this node may be the last
@@ -66,7 +67,9 @@ def leave(settings: Settings, dependencies: Dependencies, options: argparse.Name
         removal.report()
     if installation.is_from_wheelhouse():
         print("The agent was installed from a wheelhouse; 'install.sh --remove' removes its programs.")
-    return DONE
+    if unconfirmed := [name for name, code in codes.items() if code == NOT_REVOKED]:
+        print(f"The revocation is not confirmed for {', '.join(unconfirmed)}; see above.")
+    return NOT_REVOKED if unconfirmed or removal.is_unconfirmed else DONE
 
 
 @dataclass
@@ -78,6 +81,8 @@ class Removal:
     found: Cluster | None
     #: What remains or could not be removed, each with its command.
     notes: list[str] = field(default_factory=list)
+    #: Whether the control plane has not confirmed the revocation.
+    is_unconfirmed: bool = False
 
     @property
     def name(self) -> str:
@@ -117,10 +122,7 @@ class Removal:
             print(note)
 
     def _revoke(self) -> None:
-        """Revoke this agent; a control plane that is gone must not keep a node from leaving.
-
-        A failure leaves the exit code at 0, since ``--cluster`` takes any other for a node that still has its agent.
-        """
+        """Revoke this agent; a control plane that is gone must not keep a node from leaving."""
         agent_id = agent_id_of(self.settings)
         try:
             if control_plane.request(self.settings, self.dependencies, "POST", "/api/join/leave"):
@@ -130,6 +132,7 @@ class Removal:
             problem = f"The control plane did not confirm the revocation: {error.message}"
         command = "nanny-ops agent list" if agent_id == NOBODY else f"nanny-ops agent revoke {agent_id}"
         print(problem)
+        self.is_unconfirmed = True
         self.notes.append(f"The agent's revocation is not confirmed. Run this on the control plane:\n  {command}")
 
     def _plan_in_cluster(self, found: Cluster) -> Iterator[Step]:

@@ -124,6 +124,7 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "orders in 24 h": _orders(found),
         "next run": _next_runs(found),
         "paused": ", ".join(found.paused),
+        "scan only": _scanning(found.scanning_schedules),
         "unprotected": _unprotected(found.unprotected_schedules),
         "to repair": first_of(found.to_repair, NAMED),
         "handled": "; ".join(item.title for item in found.handled),
@@ -143,6 +144,12 @@ def _with_targets(updates: dict[str, list[str]]) -> str:
 def _orders(found: FleetOverview) -> str:
     failed = found.orders.get("failed", 0) - found.rolled_back
     return _parts(found.orders | {"failed": failed, "rolled_back": found.rolled_back}, {})
+
+
+def _scanning(schedules: list[str]) -> str:
+    if not schedules:
+        return ""
+    return f"{first_of(schedules, NAMED)}; 'nanny-ops schedule change NAME --apply' makes a schedule install updates"
 
 
 def _unprotected(schedules: list[str]) -> str:

@@ -74,21 +74,26 @@ def check(
 ) -> None:
     """Check what blocks the upgrade to the next release; nothing is changed.
 
-    The exit code is 1 if a check could not run. It is 0 otherwise, even if blockers were found.
+    The exit code is 1 if a check could not run or found a blocker; excluded guests count only if you name them.
     """
     with connect() as client:
         found = find_target(client, target, host=host) if target else None
-        orders = _order_checks(client, found)
+        orders, skipped = _order_checks(client, found)
         if no_wait:
             show([asdict(order) for order in orders], {"order": "id", "target": "target"}, as_json=as_json)
             return
         failures = _wait(client, orders)
+        rows = client.readiness(ALL) if found is None else [_row(client, found)]
         if found is None:
-            _show_table(client.readiness(ALL), as_json=as_json)
+            _show_table(rows, as_json=as_json)
         elif not failures:
-            _show_row(_row(client, found), as_json=as_json)
+            _show_row(rows[0], as_json=as_json)
     warn(*failures)
-    if failures:
+    if (
+        failures
+        or skipped
+        or any(row.state in {"blocked", "unknown"} and (found or not row.is_excluded) for row in rows)
+    ):
         raise typer.Exit(1)
 
 
@@ -232,12 +237,13 @@ def _confirm(row: ReadinessRow, label: str, rollback: str, wait_minutes: int) ->
     return prompt.confirm(f"Upgrade {label} to Debian 13 now?")
 
 
-def _order_checks(client: Client, target: Target | None) -> list[Order]:
+def _order_checks(client: Client, target: Target | None) -> tuple[list[Order], list[str]]:
+    """Return the orders, and why some targets have none."""
     if target is not None:
-        return [client.place_order("readiness", target.address, key=str(uuid.uuid4()))]
+        return [client.place_order("readiness", target.address, key=str(uuid.uuid4()))], []
     placed = client.check_readiness()
     warn(*(f"Not checked: {text}" for text in placed.skipped))
-    return placed.orders
+    return placed.orders, placed.skipped
 
 
 def _wait(client: Client, orders: Sequence[Order]) -> list[str]:

@@ -179,7 +179,7 @@ def _show_end(client: Client, rollout: Rollout) -> None:
 
 
 def show_report_hint(report_id: str, *, needs_attention: bool) -> None:
-    """Print the command for a run's report, then whether anything needs attention; the exit code may still be 0."""
+    """Print the command for a run's report, then whether anything needs attention."""
     print_lines([f"Report: nanny-ops report {shortened(report_id)}"])
     if needs_attention:
         print_lines(["Something needs attention. The report says what happened, and what to do."], err=True)
@@ -250,7 +250,7 @@ def _reason(target: RolloutTarget) -> str:
 def follow(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     """Print each change until the rollout ends or halts.
 
-    The exit code is 1 unless every target succeeded; that of a careful rollout is 1 if anything needs attention.
+    The exit code is 1 if the run needs attention, or if it has not completed.
     """
     shown = None
     try:
@@ -273,8 +273,7 @@ def follow(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     if not as_json:
         _show_end(client, rollout)
     warn_of_repairs(rollout.to_repair)
-    has_failed = rollout.needs_attention if rollout.request.careful else rollout.outcome != "ok"
-    if has_failed:
+    if rollout.needs_attention or rollout.state != "completed":
         raise typer.Exit(exit_codes.FAILED)
 
 

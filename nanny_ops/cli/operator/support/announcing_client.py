@@ -10,7 +10,7 @@ from nanny_ops.cli.terminal import losses
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.logic import losing_acts
-from nanny_ops.protocol.loss import Loss, LossRequest
+from nanny_ops.protocol.loss import UNKNOWN, Loss, LossRequest
 
 #: Fields that say nothing about a loss, and are sent only once.
 SECRETS = frozenset({"password", "current_password", "code"})
@@ -49,4 +49,4 @@ def _unknown(reason: str) -> Loss:
     if losses.IS_DRY_RUN.get():
         raise Conflict(reason)
     text = f"It is not known what this removes or replaces, and no copy is kept. {reason}"
-    return Loss(code="unknown", text=text)
+    return Loss(code=UNKNOWN, text=text)

@@ -44,7 +44,7 @@ class Options:
         str | None, typer.Option(help="Only events with these words in their title.", rich_help_panel=DETAILS)
     ] = None
     duration: Annotated[str | None, typer.Option(help="Length, such as 90m or 3h.", metavar="DURATION")] = None
-    time_zone: Annotated[str | None, typer.Option(help="IANA name; UTC by default.")] = None
+    time_zone: Annotated[str | None, typer.Option(help="IANA name; by default that of the nodes.")] = None
     jitter: Annotated[
         str | None,
         typer.Option(help="Delay the start by up to this time.", metavar="DURATION", rich_help_panel=DETAILS),
@@ -75,7 +75,7 @@ def _with_options(command: Callable[..., None]) -> Callable[..., None]:
 @_with_options
 def add(window: Name, as_json: AsJson = False, **given: Any) -> None:
     """Create a window."""
-    request = _define(WindowRequest(name=window), Options(**given))
+    request = _define(WindowRequest(name=window, time_zone=""), Options(**given))
     with connect() as client:
         window_view.show_window(client.add_window(request), as_json=as_json)
 
@@ -106,7 +106,7 @@ def preview(
     options = Options(**given)
     if bool(window) == (options != Options()):
         raise SettingsError("Give either the name of a window, or options such as --cron and --duration.")
-    request = window or _define(WindowRequest(name="preview"), options)
+    request = window or _define(WindowRequest(name="preview", time_zone=""), options)
     with connect() as client:
         window_view.show_preview(client.preview_window(request, count), as_json=as_json)
 

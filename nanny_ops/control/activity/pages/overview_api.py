@@ -51,6 +51,9 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             rolled_back=activity_store.count_rolled_back(tx, last_day),
             next_runs=sorted(runs, key=lambda run: run.start),
             paused=[schedule.name for schedule in fleet.schedules if schedule.state == "paused"],
+            scanning_schedules=[
+                row.name for row in fleet.schedules if row.policy.mode != "apply" and row.state != "finished"
+            ],
             unprotected_schedules=[
                 schedule.name for schedule in fleet.schedules if schedule.unprotected and schedule.state != "finished"
             ],

@@ -26,7 +26,7 @@ from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.schedules import schedule_service
-from nanny_ops.control.windows import window_service
+from nanny_ops.control.windows import node_zone, window_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
@@ -379,7 +379,8 @@ def _schedule(view: FleetView, request: RolloutRequest, start: datetime, length:
         "team_id": request.team_id,
         "description": "Approved in a conversation.",
     }
-    once = WindowRequest(at=start.isoformat(), duration_seconds=int(length.total_seconds()), **common)
+    zone = node_zone.of_team(view.tx, view.person.team_for("operator", "patch", request.team_id))
+    once = WindowRequest(at=start.isoformat(), time_zone=zone, duration_seconds=int(length.total_seconds()), **common)
     opening = window_service.create(view.tx, view.person, once, view.now)
     terms = {term.name: getattr(request, term.name) for term in fields(RolloutTerms)}
     return schedule_service.create(

@@ -79,7 +79,7 @@ def change_window(context: Context, key: str) -> Found:
     row = WINDOWS.get_to_change(context.tx, context.person, key, new.team_id)
     old = row.definition
     yield originals.Window.read(context.tx, row.id)
-    rest = replace(new, team_id=old.team_id, blackouts=old.blackouts)
+    rest = replace(new, team_id=old.team_id, blackouts=old.blackouts, time_zone=new.time_zone or old.time_zone)
     if fields := definition.changed_fields(asdict(old), asdict(rest)):
         users = [one.name for one in schedule_store.filter_by(context.tx, window_id=row.id)]
         text = f"The window {row.name} ({_start(old)}) loses its earlier {fields.replace('_', ' ')}."

@@ -1,6 +1,6 @@
 """All that a report says of one target."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -72,6 +72,8 @@ class Entry:
     pending: ReportItem | None
     #: Whether security updates are pending that neither its verdict nor the admin's holds account for.
     has_open_fixes: bool
+    #: Whether it lacks a security update that is held after a failure, here or on another target.
+    has_held_fixes: bool
     #: Whether several runs in a row have not patched it.
     is_behind: bool
     #: Why it was left out as intended, such as ``excluded`` or a ``KeptBy``; empty if it was not.
@@ -181,6 +183,7 @@ def of_targets(
                 chosen=chosen,
                 pending=_pending(target, row, chosen) if row else None,
                 has_open_fixes=has_fixes,
+                has_held_fixes=bool((known_fixes | _fixes_left(judged, held.own.get(key, ()))) - {*chosen.security}),
                 is_behind=key in behind,
                 left_out=_left_out(target, intended.get(key, ""), row),
                 is_excluded=is_excluded,
@@ -208,6 +211,12 @@ def _causes_of_halt(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -
     failed_id = maintenance_store.progress_of(parent).failed_id
     failed = [item for item in targets if item.order_id and verdict_of(item).is_at_least("failed")]
     return {item.name for item in failed if item.order_id == failed_id}
+
+
+def _fixes_left(target: ReportTarget, among: Iterable[str]) -> set[str]:
+    """Return those of some packages whose security update a patch has left."""
+    reason = verdict_of(target).reason("security_updates_left")
+    return set(reason.names).intersection(among) if reason else set()
 
 
 def _was_rolled_back(target: ReportTarget) -> bool:

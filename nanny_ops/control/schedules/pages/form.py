@@ -8,7 +8,6 @@ from fastapi import Response
 from starlette.datastructures import FormData
 
 from nanny_ops.control.console import directory
-from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
@@ -140,7 +139,7 @@ def _ticked(targets: list[ticks.Choice], request: ScheduleRequest) -> list[str]:
 
 async def _own_window(visit: Visit, old: Schedule | None) -> WindowRequest:
     if old is None or not old.time:
-        usual = window_fields.usual(str(console_view.zone_of(visit.request)))
+        usual = window_fields.usual()
         return replace(usual, cron=NIGHT_OF_NODES) if _is_for_nodes(visit) else usual
     return await window_api.get_window(old.window_id, visit.person, visit.control)
 

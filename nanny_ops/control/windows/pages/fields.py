@@ -27,9 +27,9 @@ class Start:
     week: Literal["", "#1", "#2", "#3", "#4"] = ""
 
 
-def usual(time_zone: str) -> WindowRequest:
+def usual() -> WindowRequest:
     """Return the window that an empty form shows."""
-    return WindowRequest(name="", cron="sat 02:00", duration_seconds=NIGHT_SECONDS, time_zone=time_zone)
+    return WindowRequest(name="", cron="sat 02:00", duration_seconds=NIGHT_SECONDS, time_zone="")
 
 
 def shown(window: WindowRequest, sent: FormData) -> dict[str, Any]:

@@ -7,7 +7,6 @@ from fastapi import Response
 from starlette.datastructures import FormData
 
 from nanny_ops.control.console import directory
-from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
@@ -50,7 +49,7 @@ async def add_window(visit: AsVisit) -> Response:
     """Show when a new window opens, or store it."""
     sent = await visit.request.form()
     visit.person.team_for("operator", "patch", window_fields.text(sent, "team_id"))
-    body = read_definition(visit, None, sent)
+    body = read_definition(None, sent)
     if sent.get("step") != "save":
         return await _preview(visit, None, body, sent)
     added = await window_api.create_window(body, visit.person, visit.control, Response())
@@ -70,7 +69,7 @@ async def change_window(visit: AsVisit, window_id: str) -> Response:
     """Show when a changed window opens, or store it."""
     sent, old = await visit.request.form(), await window_api.get_window(window_id, visit.person, visit.control)
     visit.person.require(old.team_id, "operator", "patch")
-    body = read_definition(visit, old, sent)
+    body = read_definition(old, sent)
     if sent.get("step") != "save":
         return await _preview(visit, old, body, sent)
     changed = await window_api.replace_window(old.id, body, visit.person, visit.control)
@@ -86,13 +85,13 @@ async def delete_window(visit: AsVisit, window_id: str) -> Response:
     return visit.redirect("/console/windows", f"Window {window.name} deleted.")
 
 
-def _base(visit: Visit, old: Window | None) -> WindowRequest:
-    return old or window_fields.usual(str(console_view.zone_of(visit.request)))
+def _base(old: Window | None) -> WindowRequest:
+    return old or window_fields.usual()
 
 
-def read_definition(visit: Visit, old: Window | None, sent: FormData) -> window_api.WindowDefinition:
+def read_definition(old: Window | None, sent: FormData) -> window_api.WindowDefinition:
     """Return the window that a form defines."""
-    base = _base(visit, old)
+    base = _base(old)
     kept = {field.name: value for field in fields(WindowRequest) if (value := asdict(base)[field.name])}
     named = {name: window_fields.text(sent, name, getattr(base, name)) for name in ("name", "description", "team_id")}
     return parse(window_api.WindowDefinition, kept | named | window_fields.read(sent, base))
@@ -129,4 +128,4 @@ async def _render(
         values["users"] = await visit.control.database.read(
             lambda tx: schedule_store.filter_by(tx, window_id=window.id)
         )
-    return visit.render("window.html", **values, coming=coming, time=window_fields.shown(_base(visit, window), sent))
+    return visit.render("window.html", **values, coming=coming, time=window_fields.shown(_base(window), sent))

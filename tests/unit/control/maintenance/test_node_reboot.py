@@ -15,6 +15,7 @@ from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.machine.drain import reboot_check
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
 from nanny_ops.protocol.logic import node_reboot
+from nanny_ops.protocol.loss import UNKNOWN, Loss
 from nanny_ops.protocol.reboot import RebootRequest
 from tests.support.tree import modules
 from tests.unit.control.batch_site import PERSON
@@ -161,6 +162,10 @@ def test_an_older_agent_is_told_to_make_the_check_that_it_has(site: Site, is_old
 
 
 def dry_run(site: Site, *, force: bool = False) -> str:
+    return answer_of(site, force=force).text
+
+
+def answer_of(site: Site, *, force: bool = False) -> Loss:
     agent = site.database.read_now(lambda tx: agent_store.find(tx, "pve1"))
     placed = site.database.write_now(lambda tx: reboot_dry_run.place(tx, agent, PERSON.id, site.now))
     site.run()
@@ -171,12 +176,14 @@ def dry_run(site: Site, *, force: bool = False) -> str:
 def test_the_dry_run_has_the_answer_of_the_node(site: Site) -> None:
     site.pve.state.ceph = ceph = Ceph()
     assert "takes no data" in dry_run(site)
+    assert answer_of(site).code != UNKNOWN
     ceph.dead.add("osd.2")
     with pytest.raises(Conflict, match=r"would be refused.*osd\.2 \(root=default,host=pve3\) is down.*--force"):
         dry_run(site)
     assert "cannot spare" in dry_run(site, force=True)
     site.silent.add("pve1")
     assert dry_run(site).startswith(node_reboot.UNKNOWN)
+    assert answer_of(site).code == UNKNOWN
     site.report("main", body=HAS_CEPH)
     with pytest.raises(Conflict, match="unknown"):
         dry_run(site)
@@ -202,6 +209,7 @@ def test_the_dry_run_always_says_whether_quorum_would_be_lost(site: Site) -> Non
 def test_the_dry_run_calls_quorum_unknown_if_the_agent_sends_no_votes(site: Site, monkeypatch) -> None:
     monkeypatch.setattr(reboot_check, "read_votes", Mock(side_effect=ProxmoxError("corosync is down")))
     assert dry_run(site).startswith("It is unknown whether the cluster would keep quorum")
+    assert answer_of(site).code == UNKNOWN
 
 
 def share(site: Site, server: str, kind: str = "qemu") -> None:

@@ -73,7 +73,7 @@ def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
             typed("nanny-ops release-upgrade check web1")
             typed("nanny-ops release-upgrade run web1 --wait-for-repair 1h")
         result = typed(line)
-        assert result.exit_code == ("--wait-for-repair" in line), (line, result.output)
+        assert result.exit_code == ("--wait-for-repair" in line or line.endswith(" check")), (line, result.output)
         printed[line.removeprefix("nanny-ops ")] = result.output
     assert "Not checked: db1: The guest is not running." in printed["release-upgrade check"]
     assert "It lacks <b>nesting</b>." in printed["release-upgrade list --state blocked"]
@@ -97,6 +97,17 @@ def test_declining_the_question_orders_nothing(fleet: TestClient, typed: Type, m
 
 def test_a_guest_that_was_never_checked_is_to_be_checked_first(typed: Type) -> None:
     assert typed("nanny-ops release-upgrade show web1").stdout.endswith("nanny-ops release-upgrade check 100\n")
+
+
+def test_a_check_that_finds_a_blocker_fails(typed: Type) -> None:
+    result = typed("nanny-ops release-upgrade check web1")
+    assert (result.exit_code, "Blocker: nesting" in result.output) == (1, True)
+
+
+def test_a_check_of_all_does_not_miss_a_stopped_guest_that_is_excluded(fleet: TestClient, typed: Type) -> None:
+    [stopped] = [row for row in fleet.get("/api/readiness").json()["items"] if row["name"] == "db1"]
+    assert fleet.put(f"/api/proxmox/guests/{stopped['guest_id']}/exclusion", json={}).is_success
+    assert "Not checked: db1" not in typed("nanny-ops release-upgrade check").output
 
 
 def test_a_check_without_a_result_fails_with_its_reason(

@@ -145,7 +145,7 @@ def test_a_failed_revocation_is_repeated_at_the_end(
         raise Unreachable("Connection refused.")
 
     monkeypatch.setattr(leave.control_plane, "request", refuse)
-    assert node.leave() == 0
+    assert node.leave() == 7
     steps, _, end = capsys.readouterr().out.partition("has left.")
     assert "did not confirm the revocation: Connection refused.\n[1/" in steps
     assert "] Ask https://127.0.0.1:1 to revoke the agent\n" in steps  # this line marks a completed step

@@ -60,9 +60,8 @@ options:
     description: How long the window stays open. With O(calendar), the default is the duration of each event.
     type: int
   time_zone:
-    description: An IANA time zone.
+    description: An IANA time zone. By default a new window has that of the nodes, and an existing one keeps its own.
     type: str
-    default: UTC
   jitter_seconds:
     description: Maximum random delay of each start, in seconds.
     type: int
@@ -141,7 +140,7 @@ SPEC = {
     "state": {"type": "str", "choices": ["present", "absent"], "default": "present"},
     "calendar": {"type": "dict", **CALENDAR},
     "duration_seconds": {"type": "int"},
-    "time_zone": {"type": "str", "default": "UTC"},
+    "time_zone": {"type": "str"},
     "jitter_seconds": {"type": "int"},
     "blackouts": {"type": "dict", "options": BLACKOUTS},
 }
@@ -158,6 +157,8 @@ def work(module, plane):
             plane.ask("remove window", window_id=window["id"])
         return outcome(before, {}, window=None)
     body = given({name: options[name] for name in WINDOW})
+    if window and not options["time_zone"]:
+        body["time_zone"] = window["time_zone"]
     after = _comparable(body)
     body["team_id"] = window["team_id"] if window else options["team"] or ""
     if before == after:
