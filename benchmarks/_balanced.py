@@ -28,7 +28,6 @@ from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus, host_key
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import micros, now
 from tests.support import nginx
 
@@ -101,10 +100,7 @@ def _fill(tx: Tx, ids: Sequence[str], at: datetime) -> None:
     """Write agents whose last checks are spread over a day, so that the next ones fall due at their usual rate."""
     facts = "debian", "debian", "0.1.0", "", "6.8.12-4-pve", "linux"
     since, day = at - timedelta(days=KNOWN_ORDERS + 1), timedelta(days=0.9)
-    fleet = [
-        Agent(key, DEFAULT, f"pve{number}", *facts, [], "active", since, features=list(ANNOUNCED))
-        for number, key in enumerate(ids)
-    ]
+    fleet = [Agent(key, DEFAULT, f"pve{number}", *facts, [], "active", since) for number, key in enumerate(ids)]
     tx.connection.execute(insert(agents), [vars(agent) for agent in fleet])
     checks = [PatchStatus(key, host_key(key), DEFAULT, at - day * number / len(ids)) for number, key in enumerate(ids)]
     tx.connection.execute(insert(upkeep), [vars(row) for row in checks])

@@ -34,7 +34,6 @@ from nanny_ops.agent.report_sender import PACE, ReportSender
 from nanny_ops.agent.spool import Reading, Spool
 from nanny_ops.errors import NannyError, RateLimited, Rejected, Unreachable
 from nanny_ops.machine.trust import policy
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.text.clock import now, stamp
 
@@ -45,7 +44,7 @@ INVENTORY_SHARE = 50
 #: Guests of such an agent, and orders that each agent remembers: a daily check of its host for a month.
 GUESTS, KNOWN_ORDERS = 10, 30
 PACKAGES = [{"name": f"package{number}", "old_version": "1.0-1", "version": "1.0-2"} for number in range(4)]
-_FIELDS = json.loads(body("@agent@")) | {"features": list(ANNOUNCED)}
+_FIELDS = json.loads(body("@agent@"))
 _POLICY = asdict(policy.report(policy.Policy(), ""))
 PLAIN, WITH_POLICY = (json.dumps(_FIELDS | {"policy": reported}) for reported in (None, _POLICY))
 _tasks: set[asyncio.Task[None]] = set()

@@ -28,7 +28,6 @@ from nanny_ops.control.db.tables.core import (
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.scripts import scripts
-from nanny_ops.protocol.agents.feature import FEATURES
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.pve.inventory import InventoryReport
 from nanny_ops.protocol.text.clock import SECOND, micros, stamp, stamp_optional
@@ -86,7 +85,6 @@ def _agent(cluster: int, node: int, heard: datetime) -> Agent:
     return Agent(
         f"agent-{name}", TEAM, name, "proxmox", "debian", "0.1.0", f"192.0.2.{node + 1}", "6.8.12-4-pve",
         "linux", [f"192.0.2.{node + 1}"], "active", created, last_seen=heard,
-        features=sorted(FEATURES),
     )  # fmt: skip
 
 

@@ -16,6 +16,8 @@ from typing import Any
 
 import httpx
 
+from nanny_ops import __version__
+
 BIN = Path(sys.executable).parent
 EMAIL = "bench@example.com"
 #: Seconds a process has to become ready, and to end.
@@ -127,7 +129,7 @@ def _enrol_one(client: httpx.Client, person: dict[str, str], number: int) -> Enr
     hostname, address = f"bench-{number:04}", f"2001:db8::{number >> 16:x}:{number & 0xFFFF:x}"
     started = _act(client, {"action": "device-auth-start"})
     _act(client, {"action": "authorize", "user_code": started["user_code"]}, person)
-    facts = {"hostname": hostname, "platform": "debian", "platform_family": "debian", "version": "0.1.0"}
+    facts = {"hostname": hostname, "platform": "debian", "platform_family": "debian", "version": __version__}
     addresses = {"primary_ip": address, "kernel_version": "6.8.12-4-pve", "all_ips": [address], "os_type": "linux"}
     answer = _act(client, {"action": "register", "device_code": started["device_code"]} | facts | addresses)
     return Enrolled(answer["agent_id"], answer["access_token"], answer)

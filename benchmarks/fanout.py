@@ -24,6 +24,7 @@ from benchmarks._plane import EMAIL, Enrolled, Plane, control_plane
 from benchmarks._process import cpu_seconds
 from benchmarks._wire import Connection, Stream, request
 from benchmarks.ingest import SENDERS, drive
+from nanny_ops import __version__
 
 #: Kept connections on which agents enrol and subscribe, and on which a burst is ordered.
 CLIENTS, ORDERERS = 16, 32
@@ -70,7 +71,7 @@ class Fleet:
                 "hostname": f"bench-{number:05}",
                 "platform": "debian",
                 "platform_family": "debian",
-                "version": "0.1.0",
+                "version": __version__,
             }
             for number in range(count)
         ]

@@ -19,6 +19,7 @@ from typing import Any
 from benchmarks._figures import Figure, show
 from benchmarks._plane import Enrolled, Plane, control_plane, enrol
 from benchmarks._process import KIB, cpu_seconds, memory
+from nanny_ops import __version__
 from nanny_ops.protocol.agents.metrics import BlockDevice, Filesystem, SystemMetrics
 
 SCRIPT = Path(__file__).with_name("ingest.lua")
@@ -85,7 +86,7 @@ def body(agent_id: str) -> str:
         all_ips=["192.0.2.17", "198.51.100.4", "2001:db8::17"],
         filesystem_info=filesystems,
         block_devices=devices,
-        version="0.1.0",
+        version=__version__,
     )
     return json.dumps(asdict(reading), separators=(",", ":"))
 

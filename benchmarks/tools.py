@@ -32,7 +32,6 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, usa
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.feature import FEATURES
 from nanny_ops.protocol.pve.inventory import InventoryReport
 from nanny_ops.protocol.supply import SupplyRequest
 from nanny_ops.protocol.text.clock import EPOCH, now, stamp
@@ -106,7 +105,6 @@ def fill(tx: Tx, at: datetime) -> None:
             "active",
             instant,
             last_seen=instant,
-            features=sorted(FEATURES),
         )
         agent_store.add(tx, agent)
         fleet_inventory.ingest(tx, HostAgent(name, TEAM, name), msgspec.convert(body, InventoryReport), body, at)

@@ -27,14 +27,12 @@ from nanny_ops.cli.terminal import losses
 from nanny_ops.client import Client
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Principal
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import create_app, prepare
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.scripts import signature
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NotFound
 from nanny_ops.lab.isolation import isolated
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.loss import Loss, Losses, LossRequest
 from tests.support import without_netlink
 from tests.support.memory_disk import in_memory
@@ -272,7 +270,6 @@ def fleet(tmp_path: Path, now: datetime, empty_store: Path, monkeypatch: pytest.
     prepare(control.database)
     control.database.write_now(lambda tx: signature.adopt(tx, control.signer, now))
     batch_site.build(control.database, now)
-    control.database.write_now(lambda tx: agent_store.change(tx, "a1", features=list(ANNOUNCED)))
     control.database.start()
     monkeypatch.setattr(http_caller, "principal", _agent_or_caller)
     hashed = users.hash_password(PASSWORD)

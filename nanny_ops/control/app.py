@@ -91,7 +91,6 @@ def make_state(settings: Settings) -> State:
     catalogue = Catalogue(settings.playbook_dir, settings.playbook_timeout_seconds)
     approvals = Approvals(settings, catalogue, folders)
     models = _make_models(settings, database, lambda: state.clock())
-    legacy.register()
     state: State = State(
         settings=settings,
         database=database,

@@ -68,7 +68,7 @@ class MaintenanceRequest(MaintenanceOptions):
 
 @dataclass(frozen=True, kw_only=True)
 class GuestPlacement:
-    """What happens to a running guest; with an outdated agent, the HA manager chooses the target of an HA guest."""
+    """What happens to a running guest."""
 
     vmid: int
     kind: str

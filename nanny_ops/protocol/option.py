@@ -12,8 +12,6 @@ Line = Literal["updates", "after a failure"]
 class Option:
     """The declaration of an option; all but ``help`` is only for a flag that is off by default."""
 
-    #: The feature without which an agent must not get an order that has it.
-    feature: str = ""
     #: If a careful schedule has it: what the preview of a schedule that lacks it calls it.
     careful: str = ""
     #: The flag without which it has no effect, and is therefore neither named nor missed.

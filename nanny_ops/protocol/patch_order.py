@@ -8,7 +8,6 @@ from typing import Annotated, Literal, get_args
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
-from nanny_ops.protocol.agents.feature import REHEARSAL, START_STOPPED
 from nanny_ops.protocol.option import Option
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 
@@ -145,7 +144,7 @@ class PatchOptions:
     #: the settings of the control plane.
     snapshot_keep: Annotated[int, Ge(0), Le(ANY_COUNT)] | None = None
     snapshot_max_age_hours: Annotated[int, Ge(0), Le(ANY_AGE)] | None = None
-    start_stopped: Annotated[bool, Option(feature=START_STOPPED)] = False
+    start_stopped: Annotated[bool, Option()] = False
     #: Seconds to wait between the script and the probes.
     bake_seconds: Annotated[int, Ge(0), Le(MAX_STEP)] = 0
     hooks: Annotated[list[Hook], MaxLen(MAX_HOOKS)] = field(default_factory=list)
@@ -172,7 +171,7 @@ class PatchOptions:
     #: names.
     run_updaters: Annotated[bool, Option()] = False
     #: Try the change on a clone of the container first; the guest then gets the clone's versions, or is left as it was.
-    rehearse: Annotated[bool, Option(feature=REHEARSAL)] = False
+    rehearse: Annotated[bool, Option()] = False
 
     @property
     def saves_packages(self) -> bool:

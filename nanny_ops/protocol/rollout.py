@@ -41,6 +41,8 @@ FINAL_STATES = frozenset({"completed", "aborted", "expired"})
 SETTLED_STATES = FINAL_STATES | {"halted", "paused"}
 #: Maximum number of rings and of targets in a rollout.
 MAX_RINGS, MAX_TARGETS = 20, 10_000
+#: The values of ``PlannedTarget.lacks``. A script declares the last two under the same names.
+IMAGES, UPDATERS, RESTART_SERVICES, VERSIONS = "images", "updaters", "restart-services", "versions"
 MAX_RECHECK_MINUTES = 8 * 60
 MAX_ROLLBACKS = 20
 #: The usual patterns of the tags that make targets members of one service.
@@ -261,8 +263,8 @@ class PlannedTarget:
     #: What its last check has warned of in its updates, such as the new major version of a runtime, and what
     #: follows from ``served_storages``.
     cautions: list[str] = field(default_factory=list)
-    #: Features that the rollout would use and its agent or script lacks or may not use: images, restart-services,
-    #: updaters, versions, watch.
+    #: What the rollout would use, but the target's script or NannyAgent lacks, or the node's policy forbids: images,
+    #: restart-services, updaters or versions.
     lacks: list[str] = field(default_factory=list)
     #: With ``update_images``: the services whose images may have updates.
     images: list[PlannedImage] = field(default_factory=list)

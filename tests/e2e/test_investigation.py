@@ -146,7 +146,7 @@ def test_an_approved_patch_runs_once_although_both_sides_are_killed_between_step
     site: Site, model: ModelServer
 ) -> None:
     agent = site.post.agent
-    ended(site, place(site, "/api/orders", kind="restart", unit="nginx"))  # the agent has now reported its features
+    ended(site, place(site, "/api/orders", kind="restart", unit="nginx"))  # the agent has now reported its version
     agent.kill()
     address = place(site, "/api/investigations", issue=QUESTION)
     kill_and_start_plane(site)

@@ -30,7 +30,7 @@ async def result_of(client: Client, tool: str, **arguments: Any) -> Any:
 
 
 async def test_an_assistant_investigates_through_the_official_mcp_client(site: Site) -> None:
-    ended(site, place(site, "/api/orders", kind="restart", unit="nginx"))  # the agent has now reported its features
+    ended(site, place(site, "/api/orders", kind="restart", unit="nginx"))  # the agent has now reported its version
     token = site.operator.post("/api/tokens", json={"name": "assistant", "scopes": ["read", "investigate"]}).json()
     program = StdioServerParameters(
         command=str(Path(sys.executable).parent / "nanny-ops"),

@@ -26,7 +26,7 @@ def rebooted(site: Site, **asked: Any) -> dict[str, Any]:
         placed.update(answer.json())
         return answer.status_code == 201
 
-    until(place, "the agent's features")
+    until(place, "the agent's first report")
     address = f"/api/reboots/{placed['id']}"
     until(lambda: site.operator.get(address).json()["status"] in ENDED, "the end of the reboot")
     found: dict[str, Any] = site.operator.get(address).json()

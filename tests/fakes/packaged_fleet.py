@@ -19,7 +19,6 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
@@ -129,10 +128,9 @@ class PackagedFleet(ScheduledFleet):
             agent, policy = HostAgent(node, TEAM, node), PolicyReport(file="policy.toml", rehearsals=is_allowed)
             self.database.write_now(partial(policies.ingest, agent=agent, report=policy, now=self.now))
 
-    def use_agents_without(self, feature: str) -> None:
-        features = [name for name in ANNOUNCED if name != feature]
+    def use_outdated_agents(self) -> None:
         for node in ("pve1", "pve2"):
-            self.database.write_now(partial(agent_store.change, agent_id=node, features=features))
+            self.database.write_now(partial(agent_store.change, agent_id=node, version="0.9.0"))
 
     def publish(self, *names: str, breaks: tuple[str, ...] = ()) -> None:
         for name in names:

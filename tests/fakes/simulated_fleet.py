@@ -27,7 +27,6 @@ from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.scripts import scripts
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.logic.progress import RUNNING, WATCH
 from nanny_ops.protocol.operation import GOOD, OPEN, Ack
@@ -117,7 +116,7 @@ class SimulatedFleet:
             )
             for node in nodes:
                 self.machines[node] = Machine(node, name, node)
-                more: dict[str, Any] = {"cluster_pk": name, "last_seen": at, "features": list(ANNOUNCED)}
+                more: dict[str, Any] = {"cluster_pk": name, "last_seen": at}
                 agent_store.add(
                     tx,
                     agent_store.Agent(

@@ -14,7 +14,6 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.app import make_keyring, open_database
 from nanny_ops.control.db.tables.proxmox import reporters
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
 from nanny_ops.protocol.text.sse import Reader
 from tests.integration.control.conftest import Server, client_of, make_server
@@ -34,7 +33,7 @@ def make_plane(folder: Path, **env: str) -> Server:
     server = make_server(folder / "data", NANNY_SURVEY_HOURS="0", **gate, **env)
     with contextlib.closing(open_database(server.settings)) as database:
         batch_site.build(database, now())
-        database.write_now(lambda tx: agent_store.change(tx, "a1", features=list(ANNOUNCED), last_seen=now()))
+        database.write_now(lambda tx: agent_store.change(tx, "a1", last_seen=now()))
         database.write_now(lambda tx: tx.connection.execute(reporters.update().values(until=now() + timedelta(days=1))))
     return server
 

@@ -9,7 +9,6 @@ from nanny_ops.agent.context import Context
 from nanny_ops.agent.spool import Reading
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.interface.verbs import ReadMetrics
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.metrics import SystemMetrics
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.text.clock import stamp
@@ -46,7 +45,6 @@ class Metrics:
             "agent_id": self._agent_id,
             "timestamp": stamp(self._now()),
             "version": nanny_ops.__version__,
-            "features": list(ANNOUNCED),
             "policy": self._due_policy(),
         }
         try:

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from typing import Literal
 
 from nanny_ops.control.accounts.principal import HostAgent, Principal
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents.store import agent_store, duplicate_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -107,7 +108,7 @@ def to_response(
         cluster=agent.cluster_pk,
         proxmox_unread=list(unread),
         dialect=agent.dialect,
-        features=agent.features,
+        features=list(capability.kinds(agent)),
         enrolled_at=stamp_optional(agent.created_at),
         revoked_at=stamp_optional(agent.revoked_at),
         resting=resting,

@@ -13,7 +13,6 @@ from nanny_ops.control.agents.store import agent_store, metrics_store, policy_st
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.support.limit import BACKFILL_AGE
 from nanny_ops.errors import Forbidden, ValidationFailed
-from nanny_ops.protocol.agents.feature import KERNEL_PIN
 from nanny_ops.protocol.agents.kernels import NodeKernels
 from nanny_ops.protocol.agents.metrics import SystemMetrics
 from nanny_ops.protocol.text.clock import SECOND, parse_stamp, stamp_optional
@@ -23,7 +22,7 @@ MAX_CLOCK_SKEW = timedelta(minutes=10)
 #: Maximum number of agents whose description is cached; that of others is written again with each reading.
 CACHE_SIZE = 20_000
 
-Description = tuple[str, str, str, str, str, str, list[str], list[str], NodeKernels | None]
+Description = tuple[str, str, str, str, str, str, list[str], NodeKernels | None]
 
 
 class _Glance(msgspec.Struct):
@@ -164,7 +163,6 @@ def _description(reading: SystemMetrics) -> Description:
         reading.os,
         reading.ip_address,
         reading.all_ips,
-        reading.features,
         reading.kernels,
     )
 
@@ -172,12 +170,10 @@ def _description(reading: SystemMetrics) -> Description:
 def _columns(described: Description) -> dict[str, Any]:
     """Return the columns to update; fields that the agent omits keep their values."""
     names = ("platform", "platform_family", "version", "kernel_version", "os_type", "primary_ip", "all_ips")
-    values, features, kernels = described[:-2], described[-2], described[-1]
+    values, kernels = described[:-1], described[-1]
     reported: dict[str, Any] = {
         name: value for name, value in zip(names, values, strict=True) if value and "\0" not in value
     }
-    # Kernels that could not be read stay as they are, but a downgraded agent would never report the end of a pin.
-    if kernels is not None or KERNEL_PIN not in features:
+    if kernels is not None:
         reported["kernels"] = msgspec.to_builtins(kernels)
-    # Missing features are cleared, since an agent that was downgraded does not report any.
-    return {**reported, "features": features}
+    return reported

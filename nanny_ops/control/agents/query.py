@@ -10,12 +10,12 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import fact_store
-from nanny_ops.protocol.agents.feature import QUESTIONS
 from nanny_ops.protocol.agents.realtime import About
 
 TOPIC = "questions"
@@ -55,7 +55,7 @@ def record_order(agent_id: str) -> None:
 
 def record_forbidden(agent: Agent, reported_at: datetime) -> None:
     """Record that the policy reported at this time forbids an order, if the agent supports queries."""
-    if (noted := _RECORDED.get()) is not None and QUESTIONS in agent.features:
+    if (noted := _RECORDED.get()) is not None and capability.is_current(agent):
         noted.forbidden[agent.id] = reported_at
 
 
@@ -69,7 +69,7 @@ def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None
     """Ask agents to report again; skip those that do not support queries."""
     for agent_id in sorted(agent_ids):
         agent = agent_store.find(tx, agent_id)
-        if agent is not None and QUESTIONS in agent.features:
+        if agent is not None and capability.is_current(agent):
             row = {"team_id": agent.team_id, "topic": TOPIC, "subject": agent.id, "kind": "ask"}
             event_store.log(tx, **row, payload={"about": about}, at=now)
 

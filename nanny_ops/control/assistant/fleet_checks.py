@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.assistant import trend
 from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
@@ -21,7 +21,6 @@ from nanny_ops.control.fleet.storage import FULL, NO_LONGER_FULL
 from nanny_ops.control.fleet.store import snapshot_store, task_store
 from nanny_ops.control.patching import guest_disks
 from nanny_ops.control.schedules import cover as schedule_cover
-from nanny_ops.protocol.agents.feature import STRICT_POLICY
 from nanny_ops.protocol.agents.policy import has_chosen_scripts
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.finding import FindingKind
@@ -261,7 +260,7 @@ def _open_policies(view: FleetView, team_id: str) -> Iterator[Sighting]:
     policy_store.read_ahead(view.tx, view.agents)
     open_nodes, too_old, is_known = list[str](), list[str](), True
     for agent in sorted(view.agents.values(), key=lambda agent: agent.hostname):
-        policy, knows_key = policies.get_policy(view.tx, agent), STRICT_POLICY in agent.features
+        policy, knows_key = policies.get_policy(view.tx, agent), capability.is_current(agent)
         if policy is None and (knows_key or agent.last_seen is None):
             is_known = False
         elif policy is None or not has_chosen_scripts(policy):

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from msgspec import to_builtins
 
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import parent_order, steps
 from nanny_ops.control.downgrades.machine import Machine
@@ -18,7 +18,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import downgrade_offer
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import result_record
-from nanny_ops.protocol.agents.feature import KERNEL_PIN
 from nanny_ops.protocol.agents.kernels import KERNEL, pin_command
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
@@ -117,11 +116,8 @@ def advance(run: ParentOrder) -> None:
 
 def _require_allowed(tx: Tx, machine: Machine, now: datetime) -> None:
     instead = f"run '{pin_command()}' on the node"
-    if KERNEL_PIN not in machine.agent.features:
-        raise _refused(
-            f"The agent on {machine.name} is too old to downgrade a kernel. Update it to version 0.9.0 or later, or "
-            f"{instead}."
-        )
+    if refusal := capability.refusal_of(machine.agent, "downgrade a kernel"):
+        raise _refused(f"{refusal} Alternatively, {instead}.")
     policies.require_allowed(tx, machine.agent, "patch", None, now, mode="apply")
     policies.require_downgrades(tx, machine.agent, None, now, instead)
 

@@ -12,7 +12,6 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate, Refusal
@@ -57,10 +56,8 @@ class Machine:
         self, name: str, updates: Sequence[RecentUpdate], now: datetime, *, allow_vendor: bool, manager: str = "apt"
     ) -> Refusal | None:
         """Return why a name among some updates cannot be downgraded, with advice that works on this target."""
-        outdated = patch_downgrade.refusal_of_vendor_release(self.agent, self.target.vmid)
-        is_host, allow_vendor = self.target.vmid is None, allow_vendor and not outdated
-        found = downgrade.refusal(name, updates, now, allow_vendor=allow_vendor, manager=manager, is_host=is_host)
-        return replace(found, instead=outdated) if found and found.code == "vendor" and outdated else found
+        is_host = self.target.vmid is None
+        return downgrade.refusal(name, updates, now, allow_vendor=allow_vendor, manager=manager, is_host=is_host)
 
     def refreshed(self, tx: Tx) -> "Machine":
         """Return the target with the patch status that this transaction has written since."""

@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
@@ -100,7 +101,7 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Setti
     spec = DowngradeSpec(**vars(request), name=machine.name, place=machine.place, options=terms)
     drafts = steps.Drafts(tx, machine, spec, "", now)
     if updates:
-        first = drafts.step(updates, []) if request.search and drafts.has_steps else drafts.downgrade(updates)
+        first = drafts.step(updates, []) if request.search else drafts.downgrade(updates)
         warnings += first.spec.warnings
     if progress.symptoms:
         drafts.check(progress.symptoms)  # refuses an invalid probe before anything is changed
@@ -131,8 +132,7 @@ def _validate(request: DowngradeRequest) -> None:
 
 
 def _require_free(tx: Tx, machine: Machine) -> None:
-    if refusal := patch_downgrade.refusal_by(machine.agent):
-        raise Conflict(refusal)
+    capability.require_current(machine.agent, "downgrade packages")
     for other in order_store.open_of_kind(tx, machine.agent.team_id, patch_downgrade.PARENT_KIND):
         if other.request_as(DowngradeSpec).place == machine.place:
             advice = f"Wait for its result, or run 'nanny-ops task cancel {other.id}'."

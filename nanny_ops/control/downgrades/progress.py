@@ -55,8 +55,6 @@ class SearchProgress:
     candidates: list[RecentUpdate] = field(default_factory=list)
     groups: list[Group] = field(default_factory=list)
     left_out: dict[str, str] = field(default_factory=dict)
-    #: Whether the node downgrades and reinstalls in one order, from saved packages. This holds for the whole search.
-    uses_steps: bool = False
     #: The keys of the failures that were open at the start, and those that the last check showed as ended.
     reported: list[str] = field(default_factory=list)
     ended: list[str] = field(default_factory=list)

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import symptoms
 from nanny_ops.control.downgrades.machine import Machine
@@ -13,13 +13,12 @@ from nanny_ops.control.downgrades.progress import DowngradeSpec
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import image, script_support
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import SEARCH_STEPS
+from nanny_ops.protocol.agents.policy import how_to_allow
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
@@ -56,13 +55,16 @@ def options_for(tx: Tx, machine: Machine, request: DowngradeRequest, updates: Se
     return found
 
 
-def are_supported(tx: Tx, machine: Machine) -> bool:
-    """Return whether a node can run the steps of a search, which an older agent or pinned script cannot."""
-    if SEARCH_STEPS not in machine.agent.features:
-        return False
+def require_search_steps(tx: Tx, machine: Machine) -> None:
+    """Raise Conflict if a node pins a version of the script that cannot run the steps of a search."""
     # Only the script for apt downgrades packages.
     script = scripts.among(tx, scripts.for_families(tx, ["debian"]), policies.pinned_scripts(tx, machine.agent))
-    return script_support.declares(script, script_support.DOWNGRADE_STEP)
+    if not script_support.declares(script, script_support.DOWNGRADE_STEP):
+        newer = scripts.replacement_of(script)
+        raise Conflict(
+            f"The policy of {machine.agent.hostname} pins a version of the script {script.name} that cannot run a "
+            f"search. {how_to_allow(newer) if newer else ''}".strip()
+        )
 
 
 @dataclass(frozen=True)
@@ -75,17 +77,13 @@ class Drafts:
     author: str
     now: datetime
 
-    @property
-    def has_steps(self) -> bool:
-        """Return whether the node can run :meth:`step`."""
-        return are_supported(self.tx, self.machine)
-
     def step(self, downgrade: Sequence[RecentUpdate], restore: Sequence[RecentUpdate]) -> StoredOrder:
         """Return one step of a search, which downgrades some updates and installs downgraded updates again.
 
         The node takes one snapshot or backup for the whole search. A step that only restores updates needs none, and
         neither the node's rules for downgrades nor an exclusion stop it: a search must be able to end.
         """
+        require_search_steps(self.tx, self.machine)
         options = replace(self.spec.options, rollback="never", probes=[], bake_seconds=0)
         request = self._request("apply", options)
         if downgrade:
@@ -104,28 +102,14 @@ class Drafts:
 
     def downgrade(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
         """Return the patch that takes updates back."""
-        options = self.spec.options
         self._require_downgrades(updates)
-        if self.spec.search:  # it undoes a harmful try by installing the update again, which discards no data
-            options = replace(options, rollback="never")
-        order = self._draft(self._request("apply", options))
+        order = self._draft(self._request("apply", self.spec.options))
         wanted = Downgrade(
             packages=list(dict.fromkeys(one.source for one in updates)),
             patch_ids=sorted({one.patch_id for one in updates}),
             allow_vendor=self.spec.allow_vendor,
         )
         return order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=self._broken))
-
-    def reinstall(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
-        """Return the patch that installs exactly these versions again, which the target has run until minutes ago."""
-        packages = [one for update in updates for one in update.packages]
-        names = [one.name for one in packages if one.is_upgrade]
-        order = self._draft(replace(self._request("apply", self.spec.options), only=names, include_held=names))
-        limit = VersionLimit(versions=[f"{one.name}={one.version}" for one in packages if one.version])
-        spec = replace(order.request_as(PatchSpec), limit=limit, restart_also=self._broken, protect="none")
-        if not all(one.is_upgrade for one in packages):
-            spec = replace(spec, dist_upgrade=True, replace_packages=True)
-        return order.with_request(spec)
 
     def check(self, wanted: Collection[str]) -> StoredOrder:
         """Return the dry run that looks for some symptoms."""
@@ -134,8 +118,7 @@ class Drafts:
 
     def _require_downgrades(self, updates: Sequence[RecentUpdate]) -> None:
         agent = self.machine.agent
-        if refusal := patch_downgrade.refusal_by(agent):
-            raise Conflict(refusal)
+        capability.require_current(agent, "downgrade packages")
         policies.require_downgrades(self.tx, agent, self.machine.target.vmid, self.now)
         if any(is_image(one.source) for one in updates) and (refusal := image.obstacle(self.tx, agent)):
             raise Conflict(refusal)

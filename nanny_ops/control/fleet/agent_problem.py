@@ -4,13 +4,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Any
 
-from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents import agent_service, capability
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import agent_problem_store
 from nanny_ops.protocol.agents.agent import UnreadSection
 from nanny_ops.protocol.agents.enrollment import AgentProblem
-from nanny_ops.protocol.agents.feature import JOIN
 from nanny_ops.protocol.pve.pve_access import NOT_NEEDED
 
 #: What is unknown without a privilege of the agent's token.
@@ -33,7 +32,7 @@ MEND, RESTART_API = "nanny-agent join", "systemctl restart pvedaemon pveproxy"
 STREAM_GRACE = timedelta(minutes=3)
 NO_STREAM = AgentProblem(
     text=(
-        "It reports, but has no event stream, so tasks reach it late or, with an older agent, not at all. A proxy "
+        "It reports, but has no event stream, so tasks reach it late or, with NannyAgent, not at all. A proxy "
         "may buffer or cut /api/realtime; the agent's log has the reason."
     ),
     command="journalctl -u nanny-agent -n 50",
@@ -55,17 +54,10 @@ def find(tx: Tx, agents: Sequence[Agent]) -> dict[str, list[AgentProblem]]:
 
 
 def surplus_privileges(tx: Tx, agent: Agent) -> list[str]:
-    """Return the privileges for changes that an agent's daemon holds without need.
-
-    An agent of an earlier release does not report them, but it can list backups only with two of them.
-    """
+    """Return the privileges for changes that an agent's daemon holds without need."""
     if agent.status == "revoked":
         return []
-    reported = agent_problem_store.policies(tx, [agent.id]).get(agent.id, {}).get("surplus_privileges")
-    if reported is not None:
-        return list(reported)
-    is_joined = JOIN in agent.features and agent_problem_store.lists_backups(tx, agent.id)
-    return ["Datastore.AllocateSpace", "VM.Backup"] if is_joined else []
+    return list(agent_problem_store.policies(tx, [agent.id]).get(agent.id, {}).get("surplus_privileges") or ())
 
 
 def _problems(
@@ -73,8 +65,7 @@ def _problems(
 ) -> Iterator[AgentProblem]:
     if agent.last_seen and agent.stream_seen_at and agent.last_seen - agent.stream_seen_at > STREAM_GRACE:
         yield NO_STREAM
-    # An agent of an earlier release lacks the command, and gets it with the line.
-    mend = MEND if JOIN in agent.features else ""
+    mend = MEND if capability.is_current(agent) else ""  # other agents are replaced with the line of a join
     if reason := policy.get("proxmox_error") or next((part.reason or part.privilege for part in unread), ""):
         is_down = "token" not in reason.lower() and all(part.state == "failed" for part in unread)
         yield AgentProblem(text=f"The agent cannot read Proxmox VE. {reason}", command=RESTART_API if is_down else mend)
@@ -84,9 +75,7 @@ def _problems(
     for names in sorted(set(missing) - {NOT_NEEDED}):
         unknown = UNKNOWN.get(names.partition("|")[0])
         text = f"Its API token lacks {names.replace('|', ' or ')}, so {unknown or 'parts of the cluster'} are unknown."
-        # The command of an earlier release would grant the privilege; the line brings an agent that does without.
-        needs_upgrade = unknown is not None and policy.get("surplus_privileges") is None
-        yield AgentProblem(text=text, command="" if needs_upgrade else mend, minor=unknown is not None)
+        yield AgentProblem(text=text, command=mend, minor=unknown is not None)
 
 
 def _allows_patches(policy: Mapping[str, Any]) -> bool:

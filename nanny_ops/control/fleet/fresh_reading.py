@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store import agent_store, node_claim_store
@@ -16,7 +17,6 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import series, usage
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, reading_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter
-from nanny_ops.protocol.agents.feature import QUESTIONS
 
 #: An agent is not asked again this soon. No answer is lost by that: it repeats each requested reading after 12 seconds.
 PAUSE = timedelta(seconds=5)
@@ -67,11 +67,11 @@ def read_since(tx: Tx, scope: str, vmid: int, since: datetime) -> bool:
 def askable(tx: Tx, team_id: str, scopes: Sequence[str], now: datetime) -> list[str]:
     """Return the agents of some scopes that would answer a question; of many, those of the first scopes.
 
-    Agents that are silent, do not read Proxmox VE or are of a release without questions are left out.
+    Agents that are silent, do not read Proxmox VE or are not current are left out.
     """
     rank = {scope: number for number, scope in enumerate(scopes[:MAX_ASKED])}
     agents = agent_store.in_scopes(tx, [team_id], list(rank))
-    able = [agent.id for agent in agents if QUESTIONS in agent.features and not is_silent(agent, now)]
+    able = [agent.id for agent in agents if capability.is_current(agent) and not is_silent(agent, now)]
     reporters = inventory_store.reporters_by_agent(tx, able)
     return sorted(reporters, key=lambda agent_id: rank.get(reporters[agent_id].scope, len(rank)))[:MAX_ASKED]
 

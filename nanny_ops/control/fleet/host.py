@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.agent_service import health
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -74,7 +75,7 @@ def _host(agent: Agent, known: _Lookup) -> HostRow:
         "platform_family": agent.platform_family,
         "kernel_version": agent.kernel_version,
         "all_ips": agent.all_ips,
-        "features": agent.features,
+        "features": list(capability.kinds(agent)),
     }
     return HostRow(
         kind="host",

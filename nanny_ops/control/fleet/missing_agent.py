@@ -1,10 +1,11 @@
 """Why no agent takes the orders for a node's guests: none runs there, or one waits for a user to confirm it."""
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store import agent_store, node_claim_store
 from nanny_ops.control.db.database import Tx
 
 #: How a node gets an agent, a new identity or a newer version.
-JOIN = "run 'nanny-ops join', and paste the resulting line on the node"
+JOIN = capability.HOW_TO_UPGRADE
 
 
 def explain(tx: Tx, scope: str, node: str) -> str:

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -22,7 +22,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.agents.feature import INVESTIGATION
 from nanny_ops.protocol.agents.realtime import INVESTIGATIONS
 from nanny_ops.protocol.diagnosis import Diagnosis, DiagnosticStep, Scope
 from nanny_ops.protocol.investigation import (
@@ -240,8 +239,9 @@ def _draft(tx: Tx, agent: Agent, request: InvestigationRequest, *, may_follow: b
     target = order_target.find(tx, agent, request.vmid)
     if target.guest is not None:
         _require_running(tx, agent, target.guest, may_follow=may_follow)
-    if target.vmid is not None and INVESTIGATION not in agent.features:
-        raise Conflict(f"The agent on {agent.hostname} cannot investigate guests; update it.", features=[INVESTIGATION])
+    capability.require(agent, "investigation")
+    if target.vmid is not None:
+        capability.require_current(agent, "investigate guests")
     spec = {
         "issue": request.issue.replace("\0", "\N{REPLACEMENT CHARACTER}"),
         "priority": request.priority,

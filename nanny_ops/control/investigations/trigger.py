@@ -9,6 +9,7 @@ import structlog
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
@@ -24,7 +25,6 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.agents.feature import INVESTIGATION
 from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -75,7 +75,7 @@ def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
             continue
         verdict, agent = patch_verdict.of(patch), agent_store.find(tx, patch.agent_id)
         done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or EPOCH) - TICK)
-        if verdict.breakage and agent and INVESTIGATION in agent.features and (agent.id, patch.target) not in done:
+        if verdict.breakage and agent and capability.is_current(agent) and (agent.id, patch.target) not in done:
             issue = f"After {patch.id}: {verdict.as_text()}"
             request = replace(request_for(agent.id, patch.target, issue), priority="high")
             yield Trigger(FAILED_PATCH, patch.team_id, patch.id, request)

@@ -3,10 +3,10 @@
 These agents send no result of a reboot; :mod:`~nanny_ops.control.legacy.reboot` derives one from uptimes.
 
 No lower layer imports this package: the app gives it to the API as its
-:class:`~nanny_ops.control.state.Translator`, and calls :func:`register`.
+:class:`~nanny_ops.control.state.Translator`. What these agents can do is stated in
+:mod:`nanny_ops.control.agents.capability`.
 """
 
-from nanny_ops.control.agents import capability
 from nanny_ops.control.legacy.action import answer_action as answer_action
 from nanny_ops.control.legacy.action import read_action as read_action
 from nanny_ops.control.legacy.event import greeting as greeting
@@ -18,10 +18,3 @@ from nanny_ops.control.legacy.investigation import read_turn as read_turn
 from nanny_ops.control.legacy.investigation import write_step as write_step
 from nanny_ops.control.legacy.reboot import complete_confirmed as complete_confirmed
 from nanny_ops.control.legacy.reboot import observe_uptimes as observe_uptimes
-from nanny_ops.protocol.agents.dialect import NANNYAGENT
-from nanny_ops.protocol.agents.feature import REBOOT, SCRIPT_OPTIONS
-
-
-def register() -> None:
-    """Declare to the services what these agents can do; they report no features."""
-    capability.register(NANNYAGENT, frozenset({SCRIPT_OPTIONS, REBOOT}))

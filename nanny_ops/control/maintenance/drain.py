@@ -15,7 +15,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.drain import READ_ONLY_ACTIONS, ClusterReading, DrainResult, DrainSpec, spec_problem
 from nanny_ops.protocol.order import Order
 
@@ -31,8 +31,6 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
     def draft(self, tx: Tx, person: Person, agent: Agent, request: DrainSpec, now: datetime) -> Draft:
         """Check the agent and its policy. Raises Conflict, ValidationFailed."""
         del person
-        if self.name not in agent.features:
-            raise Conflict(f"The agent on {agent.hostname} cannot drain its node; update it.")
         if problem := spec_problem(request):
             raise ValidationFailed(problem)
         for vmid in (None, *(request.guests if request.action == "evacuate" else ())):

@@ -73,10 +73,10 @@ def note_result(node: MaintenanceNode, order: StoredOrder) -> None:
 
 def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:
     """Plan for the guests that run on the node; once it is drained, what was planned for the others still counts."""
-    outdated, interrupted = maintenance_order.is_outdated(run, node), run.progress.interrupted
+    interrupted = run.progress.interrupted
     rebooting = run.request.reboot != "never"
     own = own_snapshots.choose(run, node, reading)
-    placements, gates = maintenance_plan.place(reading, run.request, outdated=outdated, rebooting=rebooting, own=own)
+    placements, gates = maintenance_plan.place(reading, run.request, rebooting=rebooting, own=own)
     if not node.drained:
         node.guests, node.kept_stopped, node.notes = [], [], []
     away = [guest for guest in node.guests if guest.location != node.name]
@@ -84,11 +84,7 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     node.guests = sorted([*away, *down, *placements], key=lambda guest: guest.vmid)
     stopped = {guest.vmid for guest in maintenance_plan.started_by_boot(reading, interrupted) if rebooting}
     node.kept_stopped = sorted(stopped.union(node.kept_stopped) - {guest.vmid for guest in node.guests})
-    node.notes = [
-        *dict.fromkeys(
-            [*node.notes, *([maintenance_plan.OUTDATED] if outdated else maintenance_plan.notes(node, reading))]
-        )
-    ]
+    node.notes = [*dict.fromkeys([*node.notes, *maintenance_plan.notes(node, reading)])]
     if (
         rebooting
         and run.request.allow_quorum_loss
@@ -145,12 +141,12 @@ def _control_plane(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterR
     agent, rebooting = maintenance_order.agent_of(run, node), run.request.reboot != "never"
     own = {guest.vmid: guest for guest in own_machine.guests(run.tx, agent.team_id, [agent.cluster_pk or agent.id])}
     notes, stranded = [own_machine.NODE] if rebooting and own_machine.is_host(agent) else [], []
-    methods, outdated = {guest.vmid: guest.method for guest in node.guests}, maintenance_order.is_outdated(run, node)
+    methods = {guest.vmid: guest.method for guest in node.guests}
     for guest in (guest for guest in maintenance_plan.running_here(reading) if guest.vmid in own):
         text, stays = f"The control plane runs in guest {guest.vmid}", methods.get(guest.vmid) in ("stay", "blocked")
         if stays and rebooting:
             notes.append(f"{text}, and does not answer during the reboot.")
-            if not (own[guest.vmid].body.get("onboot") if outdated else guest.onboot):
+            if not guest.onboot:
                 stranded.append(f"{text}, which nothing would start after the reboot; set its option onboot.")
         elif not stays and guest.kind == "lxc":
             notes.append(

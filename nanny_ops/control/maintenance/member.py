@@ -50,11 +50,8 @@ def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]
         host = fleet.find(TargetId(scope, host_key(agent.id)))
         rebooted = [*filter(None, [host]), *find(staying if maintenance_order.needs_reboot(run, node) else [])]
         leaving = [guest for guest in containers if guest.location == node.name]
-        by_manager = leaving if maintenance_order.is_outdated(run, node) else []
-        managed = find([guest for guest in by_manager if guest.method == "ha"])
-        for cause, groups in (("The reboot would stop", rebooted), ("The HA manager would restart", managed)):
-            if both := fleet.find_service_pair(groups):
-                yield Obstacle(Answer.LEAVE_OUT, f"{cause} both {both}; {OR_IGNORE}.")
+        if both := fleet.find_service_pair(rebooted):
+            yield Obstacle(Answer.LEAVE_OUT, f"The reboot would stop both {both}; {OR_IGNORE}.")
         down = [*rebooted, *find(leaving)]
     for machine in down:
         if objection := next(fleet.service_objections(machine, first_started), None):

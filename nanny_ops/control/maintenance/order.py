@@ -16,7 +16,6 @@ from nanny_ops.control.patching import estimate
 from nanny_ops.control.patching.failure import failure_history, repair_check
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.agents.feature import DOWNGRADE, GUARDED_DRAIN, KERNEL_TRIAL
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import Kind
@@ -40,11 +39,6 @@ def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
     return agent
 
 
-def is_outdated(run: MaintenanceRun, node: MaintenanceNode) -> bool:
-    """Return whether a node's agent leaves HA guests to the HA manager and undoes no migration. Raises NotFound."""
-    return GUARDED_DRAIN not in agent_of(run, node).features
-
-
 def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder:
     """Return the order of a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
     parent = run.order
@@ -58,7 +52,7 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder
     guard: dict[str, bool] = {}
     if step == "reboot":  # the node counts the votes once more
         guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss, "after_patch": True}
-        if _tries_kernel(run, node):
+        if run.request.kernel_trial:
             guard["kernel_trial"] = True
     return replace(child, parent_id=parent.id, request={**child.request, **guard})
 
@@ -93,14 +87,10 @@ def latest_start(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
     return run.until - timedelta(seconds=remaining_seconds(run, node))
 
 
-def _tries_kernel(run: MaintenanceRun, node: MaintenanceNode) -> bool:
-    return run.request.kernel_trial and KERNEL_TRIAL in agent_of(run, node).features
-
-
-def _probes(run: MaintenanceRun, node: MaintenanceNode) -> list[Probe]:
+def _probes(run: MaintenanceRun) -> list[Probe]:
     """Return the probes of a node's patch, with the health check, without which a patch saves no packages."""
     policy = run.request.policy
-    can_save = not policy.script_id and DOWNGRADE in agent_of(run, node).features  # an own script saves nothing
+    can_save = not policy.script_id  # an own script saves nothing
     if can_save and policy.save_packages and not policy.saves_packages and len(policy.probes) < MAX_PROBES:
         return [*policy.probes, Probe(kind="services")]
     return policy.probes
@@ -115,12 +105,12 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> tuple[Ki
         case "scan":
             return "patch", replace(patch, mode="dry-run", hooks=[], probes=[], bake_seconds=0, repair=False)
         case "patch":
-            return "patch", replace(patch, mode="apply", probes=_probes(run, node))
+            return "patch", replace(patch, mode="apply", probes=_probes(run))
         case "reboot":
             seconds = request.reboot_timeout_seconds
             return "reboot", RebootRequest(agent_id=node.agent_id, reason="Node maintenance", timeout_seconds=seconds)
         case "evacuate":
-            methods = ("live", "restart") if is_outdated(run, node) else ("live", "restart", "ha")
+            methods = ("live", "restart", "ha")
             here = [guest for guest in node.guests if guest.location == node.name]
             return "drain", replace(
                 moving,
@@ -137,4 +127,4 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> tuple[Ki
             return "drain", replace(moving, action="restore", guests=run.progress.interrupted)
     if request.reboot == "never" or step in ("settle", "verify"):
         return "drain", replace(check, without_reboot=True)
-    return "drain", replace(check, kernel_trial=_tries_kernel(run, node))
+    return "drain", replace(check, kernel_trial=run.request.kernel_trial)

@@ -19,10 +19,6 @@ from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import counted
 
 DOWNTIME_OPTION = "--allow-downtime"
-OUTDATED = (
-    "The agent is outdated: whether snapshots, hook scripts or HA rules keep a guest from moving is unknown, a failed "
-    "migration is not undone, and a reboot starts stopped guests with onboot. Update it first."
-)
 LEFT_OVER = "An earlier maintenance did not restore this node; the next maintenance first undoes what is left of"
 QUORUM_LOSS = (
     "During the reboot the other node has no quorum: its guests keep running, but none can be started, changed or "
@@ -61,7 +57,6 @@ def place(
     reading: ClusterReading,
     options: MaintenanceOptions,
     *,
-    outdated: bool = False,
     rebooting: bool = False,
     own: OwnSnapshots | None = None,
 ) -> tuple[list[GuestPlacement], list[Gate]]:
@@ -88,15 +83,13 @@ def place(
                 placements.append(replace(placement, snapshots_to_remove=own.removable.get(guest.vmid, [])))
             continue
         for guest in bundle:
-            # An outdated agent leaves HA guests to the manager, which moves them whatever the options say.
-            may_stay = not (guest.ha and outdated) or standalone
-            stays, (cause, remedy) = options.allow_downtime and may_stay, causes[guest.vmid]
+            stays, (cause, remedy) = options.allow_downtime, causes[guest.vmid]
             if stuck is None:
                 text = ", ".join(f"{name} {lack.text}" for name, (_, lack) in list(tried.items())[:4] if lack)
                 text = text or "No other node is online"
             else:
                 text = f"It {cause or f'must share its node with guest {stuck}, which cannot move'}"
-            reason = f"{text}." if stays else f"{text}; {_remedies(remedy, may_stay=may_stay)}."
+            reason = f"{text}." if stays else f"{text}; {_remedies(remedy)}."
             if guest.vmid in own.kept and not standalone:
                 reason += f" No maintenance removes its snapshots: {own.kept[guest.vmid]}"
             placements.append(_placement(guest, "stay" if stays else "blocked", reason=reason))
@@ -294,9 +287,7 @@ def _rank(guest: DrainGuest, peer: DrainPeer) -> tuple[int, bool, float]:
     return priority, peer.name in guest.replicas, free_memory(peer)
 
 
-def _remedies(remedy: str, *, may_stay: bool) -> str:
-    if not may_stay:
-        return remedy or "stop it first"
+def _remedies(remedy: str) -> str:
     if remedy.startswith("use "):
         return f"{remedy} or {DOWNTIME_OPTION}"
     return f"{remedy}, or use {DOWNTIME_OPTION}" if remedy else f"use {DOWNTIME_OPTION}"

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 
 from msgspec import to_builtins
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
@@ -18,7 +19,6 @@ from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import REBOOT_CHECK
 from nanny_ops.protocol.drain import ClusterReading, DrainSpec
 from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.loss import UNKNOWN, Loss
@@ -36,8 +36,8 @@ async def ask(database: Database, clock: Callable[[], datetime], agent: Agent, u
 
 
 def _why_not_asked(agent: Agent, now: datetime) -> str:
-    if REBOOT_CHECK not in agent.features:
-        return "A dry run of a reboot needs agent version 0.8.0 or later."
+    if refusal := capability.refusal_of(agent, "check a reboot beforehand"):
+        return refusal
     return "Its agent is not responding." if is_silent(agent, now) else ""
 
 

@@ -31,7 +31,6 @@ from nanny_ops.control.patching.spec import PatchSummary, RebootProof
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.agents.feature import REBOOT_CHECK
 from nanny_ops.protocol.drain import ClusterReading, Gate
 from nanny_ops.protocol.logic import not_running, trial_text
 from nanny_ops.protocol.logic.drain_changes import NOOUT
@@ -392,7 +391,7 @@ def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
         node.step == "reboot" and child is not None and child.started_at and child.outcome != Outcome.BLOCKED
     )
     ends_noout = _may_clear_noout(run, node) and (progress.state == "halted" or has_gone_down or node.step in RETURNING)
-    if (ends_noout or (rebooted and progress.interrupted)) and not maintenance_order.is_outdated(run, node):
+    if ends_noout or (rebooted and progress.interrupted):
         order = replace(maintenance_order.draft(run, node, "start"), expires_at=run.now + LATE_BOOT)
         progress.start, node.orders["settle"] = "tried", lifecycle.create(run.tx, order).id
 
@@ -400,14 +399,12 @@ def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
 def _may_clear_noout(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     if node.changed_settings is not None:
         return NOOUT in node.changed_settings
-    agent = maintenance_order.agent_of(run, node)
-    # An agent before 0.8.0 clears the flag only at the end of its restoration.
-    return REBOOT_CHECK in agent.features and shared_services.of(run.tx, agent).has_ceph
+    return shared_services.of(run.tx, maintenance_order.agent_of(run, node)).has_ceph
 
 
 def _must_start(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     """Return whether a closed gate would keep stopped guests down, or Ceph from healing."""
-    if node.step != "settle" or run.progress.start or maintenance_order.is_outdated(run, node):
+    if node.step != "settle" or run.progress.start:
         return False
     is_down = any(guest.vmid in run.progress.interrupted and not guest.running for guest in node.guests)
     return is_down or NOOUT in (node.changed_settings or ())

@@ -5,7 +5,6 @@ from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.agents.feature import KERNEL_TRIAL
 from nanny_ops.protocol.drain import ClusterReading
 from nanny_ops.protocol.kernel_trial import KernelTrialOutlook
 from nanny_ops.protocol.logic import trial_text
@@ -16,7 +15,6 @@ from nanny_ops.protocol.text import phrases
 POSSIBLE = "A new kernel gets a trial boot. If the trial fails, the node returns to the running kernel."
 IMPOSSIBLE = "A trial boot is not possible, so the node cannot return from a faulty kernel by itself."
 UNKNOWN = "The agent did not report whether a trial boot is possible."
-OLD_AGENT = "A trial boot needs agent version 0.9.0 or later."
 
 
 def require_reboot(options: MaintenanceOptions, reboot: RebootRule) -> None:
@@ -29,13 +27,11 @@ def require_reboot(options: MaintenanceOptions, reboot: RebootRule) -> None:
 
 
 def plan(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> None:
-    """Note whether a node can give a new kernel a trial boot, if the maintenance asks for that. Raises NotFound."""
+    """Note whether a node can give a new kernel a trial boot, if the maintenance asks for that."""
     if not run.request.kernel_trial or node.rebooted:
         return
-    is_supported = KERNEL_TRIAL in maintenance_order.agent_of(run, node).features
-    outlook = reading.kernel_trial if is_supported else KernelTrialOutlook(obstacle=OLD_AGENT)
-    _replace_note(node, _planned(outlook))
-    node.trial_outlook = outlook
+    _replace_note(node, _planned(reading.kernel_trial))
+    node.trial_outlook = reading.kernel_trial
 
 
 def is_due(run: MaintenanceRun, node: MaintenanceNode, installed: str) -> bool:

@@ -13,7 +13,9 @@ import structlog
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents import duplicate as duplicate_service
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import capacity as order_capacity
@@ -52,7 +54,7 @@ OUTCOME_UNKNOWN = (
 class Reply:
     """An answer, or why the agent must wait. ``ended`` is the order if this has ended it.
 
-    ``bound`` is target, node, storage, cluster, rest, parent, duplicate, moved or lease.
+    ``bound`` is target, node, storage, cluster, rest, parent, duplicate, moved, version or lease.
     """
 
     answer: AckAnswer | None = None
@@ -86,6 +88,8 @@ def _start(tx: Tx, order: StoredOrder, ack: Ack, now: datetime, bounds: Bounds) 
     kind = find(order.kind)
     if (left := relocation.leave(tx, order, now) or kind.divert(tx, order, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
+    if reply := _by_version(tx, order, ack, now):
+        return reply
     order, reason = relocation.await_reading(tx, order, ack.guest_node, now)
     if reason:
         lifecycle.change(tx, order, asked_at=EPOCH, reason=WAITS + reason)
@@ -98,9 +102,27 @@ def _start(tx: Tx, order: StoredOrder, ack: Ack, now: datetime, bounds: Bounds) 
         return wait
     order, refused = kind.on_lease(tx, order, now, amends=ack.amends)
     if refused:
-        ended = lifecycle.move(tx, order, Status.FAILED, now, outcome=Outcome.REFUSED.value, reason=refused)
-        return Reply(answer=_answer(ended), ended=ended)
+        return _refuse(tx, order, refused, now)
     return Reply(answer=kind.on_start_answer(tx, order, _begin(tx, order, ack.claim, now), now))
+
+
+def _by_version(tx: Tx, order: StoredOrder, ack: Ack, now: datetime) -> Reply | None:
+    """Return a reply that refuses an order or holds it back; its agent may have been replaced since the request."""
+    agent = agent_store.find(tx, order.agent_id)
+    if agent is None:
+        return None
+    if refusal := capability.refusal(agent, order.kind):
+        return _refuse(tx, order, refusal, now)
+    # An agent that sends no claim is no release of nanny-agent, and may never report a version.
+    if ack.claim and (reason := capability.wait_reason(agent, order.kind)):
+        lifecycle.change(tx, order, asked_at=EPOCH, reason=WAITS + reason)
+        return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="version")
+    return None
+
+
+def _refuse(tx: Tx, order: StoredOrder, reason: str, now: datetime) -> Reply:
+    ended = lifecycle.move(tx, order, Status.FAILED, now, outcome=Outcome.REFUSED.value, reason=reason)
+    return Reply(answer=_answer(ended), ended=ended)
 
 
 def adopt(tx: Tx, order: StoredOrder, claim: str, started_at: datetime, now: datetime) -> AckAnswer:

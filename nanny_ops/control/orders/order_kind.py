@@ -115,7 +115,6 @@ class OrderKind(Generic[Request, Result, Response]):
         """
         del person
         generic = cast("OrderRequest", request)
-        self._require_support(agent)
         target = order_target.find(tx, agent, generic.vmid)
         script = scripts.named(tx, generic.script_id, [agent.team_id])
         policies.require_allowed(tx, agent, self.name, target.vmid, now, scripts=[script])
@@ -125,15 +124,10 @@ class OrderKind(Generic[Request, Result, Response]):
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
         """Return an order that follows its guest with its request for the agent there.
 
-        Raises as :meth:`draft` if that agent cannot or may not do it.
+        Raises as :meth:`draft` if that agent may not do it.
         """
-        self._require_support(agent)
         policies.require_allowed(tx, agent, self.name, order.vmid, now)
         return order
-
-    def _require_support(self, agent: Agent) -> None:
-        if self.name not in agent.features:
-            raise Conflict(f"The agent on {agent.hostname} does not support tasks of the kind {self.name}; update it.")
 
     def with_warnings(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Return the draft of an order that has no parent with the warnings for whoever places it."""

@@ -8,6 +8,7 @@ from typing import Any
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.request_key import RequestKey
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -72,6 +73,7 @@ def draft_step(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any
         raise Conflict("This agent was revoked, and accepts no tasks.")
     if refusal := duplicate_service.refusal(tx, agent.team_id, agent.id, now):
         raise Conflict(refusal)
+    capability.require(agent, kind)
     handler = order_kind.find(kind)
     draft = handler.draft(tx, person, agent, request, now)
     expires_at = parse_expiry(getattr(request, "expires_at", ""), now, handler.lifetime)

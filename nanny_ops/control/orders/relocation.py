@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts import audit
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.agent_service import health
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -18,7 +19,6 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store import lease_store, relocation_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.agents.feature import QUESTIONS
 from nanny_ops.protocol.operation import Outcome, Status
 
 #: Maximum number of orders in one sweep, to limit the time of the write transaction.
@@ -51,7 +51,7 @@ def await_reading(tx: Tx, order: StoredOrder, node: str, now: datetime) -> tuple
     scope = _scope(tx, order)
     agent = order_target.agent_on(tx, order.team_id, scope, node)
     since = min(order.spec.missed_at or now, now)  # the clock may have been set back
-    if now - since >= (PATIENCE if agent is None or QUESTIONS in agent.features else fresh_reading.POLLED_WITHIN):
+    if now - since >= (PATIENCE if agent is None or capability.is_current(agent) else fresh_reading.POLLED_WITHIN):
         silence = f"The agent there has not reported the guest. {_how_to_check(node)}"
         return _give_up(tx, order, node, silence if agent else missing_agent.explain(tx, scope, node), now), ""
     fresh_reading.ask(tx, order.team_id, scope, now)
@@ -90,6 +90,7 @@ def _follow(tx: Tx, order: StoredOrder, node: str, now: datetime) -> StoredOrder
             now,
         )
     try:
+        capability.require(agent, order.kind)
         fitted = order_kind.find(order.kind).for_agent(tx, order, agent, now)
     except (Conflict, NotFound, ValidationFailed) as error:
         # A rollout answers a lost target with a new draft, which leaves out what the agent cannot do.

@@ -8,7 +8,6 @@ import msgspec
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import policies
-from nanny_ops.control.agents.capability import SELF_UPDATE, supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
@@ -58,8 +57,6 @@ class UpdateKind(OrderKind[UpdateRequest, UpdateResult, Update]):
     def draft(self, tx: Tx, person: Person, agent: Agent, request: UpdateRequest, now: datetime) -> Draft:
         """Check a request and return its draft. Raises NotFound, Conflict."""
         del person
-        if not supports(agent, SELF_UPDATE):
-            raise Conflict(f"The agent on {agent.hostname} cannot update itself; install nanny-agent in its place.")
         policies.require_allowed(tx, agent, self.name, None, now)
         release = _find_release(tx, agent, request.release_id)
         for other in order_store.open_of(tx, agent.id):

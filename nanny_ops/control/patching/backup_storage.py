@@ -10,7 +10,6 @@ from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
-from nanny_ops.protocol.agents.feature import SERVED_STORAGES
 from nanny_ops.protocol.agents.policy import JobToken
 from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.pve.volume import DISK, MIN_FREE_BYTES, disk_size, named_storages
@@ -31,20 +30,15 @@ def of_guest(tx: Tx, agent: Agent, guest: Guest | None, wanted: str) -> str:
     """Return the storage for the backup of a guest whose order names ``wanted``; empty if none fits."""
     if guest is None or not wanted:
         return "" if wanted == ANY_STORAGE else wanted
-    excluded = [*storage_server.served_by(tx, guest.scope, guest.vmid).storages, *unread(tx, agent, guest)]
+    excluded = [*storage_server.served_by(tx, guest.scope, guest.vmid).storages, *unread(tx, guest)]
     if not is_left_open(wanted, excluded):
         return wanted
     rules = policies.get_policy(tx, agent)
     return choose(guest.body, on_node(tx, guest), rules.job_token if rules else None, excluded)
 
 
-def unread(tx: Tx, agent: Agent, guest: Guest) -> list[str]:
-    """Return the backup storages of a guest's node whose server has not been read yet, and may be the guest itself.
-
-    An agent before 0.8.0 never reads the servers, so its guests would otherwise get no backup there at all.
-    """
-    if SERVED_STORAGES not in agent.features:
-        return []
+def unread(tx: Tx, guest: Guest) -> list[str]:
+    """Return the backup storages of a guest's node whose server has not been read yet, and may be the guest itself."""
     remote = (row for row in on_node(tx, guest).values() if row.kind in _REMOTE_KINDS)
     names = {row.name for row in remote if "backup" in row.content.split(",")}
     return sorted(names - tx.found(("read storages", guest.scope), lambda: _read(tx, guest.scope))) if names else []

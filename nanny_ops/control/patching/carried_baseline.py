@@ -7,7 +7,7 @@ then, and never into the event log, which has the order's record. The control pl
 
 from datetime import datetime
 
-from nanny_ops.control.agents.capability import supports
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -17,7 +17,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.protocol.agents.feature import CARRIED_BASELINE, WATCH
 from nanny_ops.protocol.before_patch import MAX_BASELINE, BeforePatch
 from nanny_ops.protocol.patch_report import PatchReport, restored
 
@@ -25,7 +24,7 @@ from nanny_ops.protocol.patch_report import PatchReport, restored
 def can_check(tx: Tx, patch: StoredOrder, agent: Agent) -> bool:
     """Return whether an agent can compare the target of a patch with its state before that patch."""
     # The node that patched keeps the baseline once its watch has ended, and the report has that watch.
-    if agent.id == patch.agent_id and supports(agent, WATCH) and _report(tx, patch).watch is not None:
+    if agent.id == patch.agent_id and capability.is_current(agent) and _report(tx, patch).watch is not None:
         return True
     return bool(_baseline_for(tx, patch, agent))
 
@@ -62,7 +61,7 @@ def for_check(tx: Tx, check: StoredOrder, now: datetime) -> BeforePatch | None:
 
 def _baseline_for(tx: Tx, patch: StoredOrder, agent: Agent) -> str:
     """Return the stored baseline if the agent can use it; in another cluster the same number is another guest."""
-    if not supports(agent, CARRIED_BASELINE) or agent.cluster_pk is None:
+    if not capability.is_current(agent) or agent.cluster_pk is None:
         return ""
     patcher = agent_store.find(tx, patch.agent_id)
     if patcher is None or patcher.cluster_pk != agent.cluster_pk:

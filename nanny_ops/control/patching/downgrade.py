@@ -3,11 +3,10 @@
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.protocol.agents.feature import DOWNGRADE, HOST_VENDOR_DOWNGRADE, SEARCH_STEPS
 from nanny_ops.protocol.agents.policy import refuses_downgrade
 from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.text.clock import parse_reported
@@ -53,38 +52,11 @@ def ended_at(patch: StoredOrder, now: datetime) -> datetime:
     return min(parse_reported(patch.result_as(_Result).timestamp) or now, now)
 
 
-def refusal_by(agent: Agent) -> str:
-    """Return why an agent gets no downgrade; one that does not know the field would install all updates instead."""
-    if DOWNGRADE in agent.features:
-        return ""
-    return (
-        f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) saves no packages, and cannot "
-        "downgrade. Update it for the next patch. For now, install the older version by hand, or roll back to a "
-        "snapshot."
-    )
-
-
-def refusal_of_vendor_release(agent: Agent, vmid: int | None) -> str:
-    """Return why ``allow_vendor`` cannot help: an earlier agent demands a snapshot, which no host has."""
-    if vmid is not None or HOST_VENDOR_DOWNGRADE in agent.features:
-        return ""
-    return (
-        f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot downgrade a vendor's release on "
-        "its node. Update the agent, or install the older version by hand."
-    )
-
-
-def refusal_of_step(agent: Agent) -> str:
-    """Return why an agent gets no step of a search; an earlier version would ignore the updates to restore."""
-    if SEARCH_STEPS in agent.features:
-        return ""
-    return f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot run this search. Update it."
-
-
 def obstacle(tx: Tx, agent: Agent, target: str) -> str:
     """Return why an agent would not downgrade a target, which is ``host`` or a VMID, as far as that is known."""
     policy, subject = policies.get_policy(tx, agent), f"The local policy of {agent.hostname}"
-    return refusal_by(agent) or (refuses_downgrade(policy, target, subject) if policy else "")
+    refusal = capability.refusal_of(agent, "downgrade packages")
+    return refusal or (refuses_downgrade(policy, target, subject) if policy else "")
 
 
 def is_allowed(tx: Tx, agent: Agent, target: str) -> bool:

@@ -15,7 +15,6 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.agent_service import is_silent
-from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -46,7 +45,6 @@ from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
-from nanny_ops.protocol.agents.feature import BACKUP_FALLBACK, RESTART_SERVICES, WAY_BACK_CHECK
 from nanny_ops.protocol.agents.policy import (
     JobToken,
     PolicyReport,
@@ -74,7 +72,7 @@ WITHOUT = {
     "prune": "only a later patch removes its expired snapshots",
 }
 BACKUP_INSTEAD = "The guest gets a backup instead, and is not rolled back automatically."
-UNREPORTED = JobToken(state="unknown", reason="Its agent has not reported them; an older one never does.")
+UNREPORTED = JobToken(state="unknown", reason="Its agent has not reported them.")
 
 
 @dataclass(frozen=True)
@@ -229,7 +227,11 @@ class Forecast:
     def _of_updates(self, machine: Candidate, agent: Agent) -> Iterator[str]:
         terms = self._work.terms
         yield from self._of_pinned_script(machine, agent)
-        if terms.restart_services and terms.mode == "apply" and (lacking := self.lacking(machine, RESTART_SERVICES)):
+        if (
+            terms.restart_services
+            and terms.mode == "apply"
+            and (lacking := self.lacking(machine, script_support.RESTART_SERVICES))
+        ):
             yield f"{lacking} cannot restart services, so these may still need a restart afterwards."
         if terms.rehearse and terms.mode == "apply" and not target_key.parse(machine.target).is_container:
             yield f"Only containers are rehearsed. {forecast_protection.NOT_PATCHED}"
@@ -249,13 +251,9 @@ class Forecast:
             return Shield(remarks=remarks)
         if summary is None:
             return Shield(gap="A host has no snapshot or backup." if self._work.names_unprotected_hosts else "")
-        storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
-        setting = GuestSetting(
-            summary.vmid, guest.body if guest else {}, storages, token, falls_back, self._bind_snapshots(agent)
-        )
-        shield = (
-            self._of_guest(agent, guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
-        )
+        storages = self._storages_of(summary.scope).get(machine.node, {})
+        setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, self._bind_snapshots(agent))
+        shield = self._of_guest(guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
         if shield.kind == "snapshot" and self._work.names_lost_snapshots:
             start = min(self._work.starts, default=self._now)
             remarks += snapshot_retention.warnings(self._tx, terms, agent, summary.vmid, start)
@@ -273,14 +271,14 @@ class Forecast:
         obstacle = forecast_room.obstacle(self._tx, terms, guest, storages, bind_snapshots=is_allowed)
         if not obstacle:
             return shield
-        if not supports(agent, WAY_BACK_CHECK):
-            return replace(shield, remarks=[*shield.remarks, f"{obstacle} Its agent does not check that; update it."])
+        if capability.is_nannyagent(agent):
+            return replace(shield, remarks=[*shield.remarks, f"{obstacle} NannyAgent does not check that."])
         refusal = f"{obstacle} {forecast_protection.NOT_PATCHED}"
         if terms.protect == "none":
             return replace(shield, remarks=[*shield.remarks, refusal])
         return replace(shield, kind="none", gap=refusal, remarks=[])
 
-    def _of_guest(self, agent: Agent, guest: proxmox_store.Guest, setting: GuestSetting) -> Shield:
+    def _of_guest(self, guest: proxmox_store.Guest, setting: GuestSetting) -> Shield:
         """Return the protection of a guest, and count its snapshot against the room of those that follow."""
         used = filter(None, map(setting.storages.get, storages_of(guest.body)))
         pools = {item.name: self._claims[guest.scope, "" if item.shared else item.node, item.name] for item in used}
@@ -294,7 +292,7 @@ class Forecast:
             zfs_claims=guest_disks.zfs_claims(self._tx, guest),
             temporary_copy=guest_disks.temporary_copy(self._tx, guest, self._now),
             served=storage_server.served_by(self._tx, guest.scope, guest.vmid).storages,
-            unread=backup_storage.unread(self._tx, agent, guest),
+            unread=backup_storage.unread(self._tx, guest),
             claimed={
                 name: sum(pool[vmid] for vmid in takewhile(lambda other: other != guest.vmid, pool))
                 for name, pool in pools.items()
@@ -434,8 +432,8 @@ def _misspelt(tx: Tx, team_id: str, terms: PatchTerms) -> list[str]:
 
 
 def _forbidden(agent: Agent, rules: PolicyReport | None, kind: str) -> str:
-    if not supports(agent, kind):
-        return f"The agent on {agent.hostname} cannot {kind}, so {WITHOUT[kind]}; {capability.remedy(agent)}."
+    if refusal := capability.refusal(agent, kind):
+        return f"{refusal} Until then, {WITHOUT[kind]}."
     if rules is None:
         return f"The local policy of {agent.hostname} is unknown; unless it allows {kind}, {WITHOUT[kind]}."
     if rules.operations is None or kind in rules.operations:

@@ -61,8 +61,6 @@ class GuestSetting:
     body: Mapping[str, Any]
     storages: Mapping[str, Storage]
     token: JobToken
-    #: Whether its agent makes a backup in place of a preferred snapshot.
-    falls_back: bool
     #: Whether its node allows snapshots that leave out bind mounts; None if its agent cannot make those.
     bind_snapshots: bool | None = None
     #: The kind of the guest, and whether it runs.
@@ -114,8 +112,6 @@ def _expected(options: PatchOptions, guest: GuestSetting, now: datetime, *, is_l
     found = _backup(options, guest, now) if options.protect == "require-backup" else _snapshot(guest)
     preferred = options.protect == "prefer-snapshot"
     if found.kind == "none" and preferred and options.backup_storage and guest.token.state != "missing":
-        if not guest.falls_back:
-            return replace(found, gap=f"{found.gap} Its agent makes no backup instead; update it. {UNPROTECTED}")
         instead = _new_backup(guest, options.backup_storage)
         if instead.kind == "none" and not _guest_gap(guest, "VM.Backup") and _has_recent(options, guest, now):
             instead = Shield("backup", backup_gap(guest.body), [f"{instead.gap} A recent backup is used instead."])

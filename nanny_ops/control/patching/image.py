@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.applications.status import INTERVAL, Guest, Known
 from nanny_ops.control.db.database import Tx
@@ -15,7 +15,6 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.protocol.agents.feature import IMAGES
 from nanny_ops.protocol.agents.policy import how_to_allow_feature
 from nanny_ops.protocol.application import MAX_SERVICES, WHY_LEFT, ImagePlan
 from nanny_ops.protocol.image_name import DIGEST, as_package
@@ -29,8 +28,8 @@ MAX_PATHS_NAMED = 5
 
 def obstacle(tx: Tx, agent: Agent) -> str:
     """Return why an agent updates no images; empty if it does, or if its policy is not known."""
-    if IMAGES not in agent.features:
-        return f"The agent on {agent.hostname} is too old to update images."
+    if refusal := capability.refusal_of(agent, "update images"):
+        return refusal
     if (policy := policies.get_policy(tx, agent)) is not None and not policy.images:
         return f"The local policy of {agent.hostname} does not allow image updates. {how_to_allow_feature('images')}"
     return ""
@@ -43,7 +42,7 @@ def with_plan(tx: Tx, spec: PatchSpec, agent: Agent, place: TargetId, vmid: int 
     if spec.update_images and (reason := obstacle(tx, agent)):
         accepted = spec.accept_outside_data if spec.run_updaters else []
         spec = replace(spec, update_images=False, accept_outside_data=accepted, images_obstacle=reason)
-    if IMAGES not in agent.features:
+    if capability.is_nannyagent(agent):
         return spec
     guest = Guest.of(tx, patch_status_store.find(tx, *place))
     # The guest's earlier answers say nothing about the images that this patch puts in place.

@@ -10,10 +10,8 @@ import msgspec
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents import query as query_service
-from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import links
@@ -75,7 +73,6 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol import patch_report, rehearsal
-from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, PINS, RELEASE_UPGRADE, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Renew, Status
@@ -90,6 +87,7 @@ from nanny_ops.protocol.patch import (
 )
 from nanny_ops.protocol.patch_order import OPTIONS, Hold
 from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
@@ -133,7 +131,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         options.check(tx, request, target.name, agent.team_id)
         is_bare = safeguards.are_left_out(request, agent)
         request = safeguards.without(request) if is_bare else request
-        options.require_support(agent, request, target.name)
+        capability.require_options(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
         held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
         key = TargetId(agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
@@ -146,7 +144,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         script, is_guess = _choose_script(tx, agent, target, request)
         script, node_script = _for_node(tx, agent, target, script)
         spec = replace(_spec_of(request, held), node_script=node_script, guesses_system=is_guess)
-        spec = served_storages.apply(tx, replace(spec, backup_storage=storage), agent, target.guest)
+        spec = served_storages.apply(tx, replace(spec, backup_storage=storage), target.guest)
         spec = _for_script(tx, spec, agent, script, key)
         spec = _with_expected_protection(tx, spec, agent, target)
         spec = _with_checks(tx, spec, person, agent, key, now)
@@ -157,7 +155,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             spec = withholding.apply(tx, agent.team_id, key, spec, now)
             withholding.refuse_named(request, spec)
         stored = options.spec_to_stored(snapshot_retention.with_limits(tx, spec, agent, target.vmid))
-        if not supports(agent, ARGUMENT_LIST):
+        if capability.is_nannyagent(agent):
             options.require_one_argument(stored)
         is_upgrade = isinstance(request, patch_upgrade.UpgradePatch)
         _require_allowed(tx, agent, target, spec, None if is_upgrade else script, now)
@@ -241,15 +239,14 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return replace(found, differences=preview.differences(tx, order, found), advice=advice, record=record)
 
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
-        """Check the agent's features, policy and version of the script. Raises Conflict, NotFound."""
+        """Check the agent's dialect, policy and version of the script. Raises Conflict, NotFound."""
         spec = order.request_as(PatchSpec)
-        if refusal := _refusal_by(agent, order):
-            raise Conflict(refusal)
-        options.require_support(agent, spec, order.target)
+        if capability.is_nannyagent(agent):  # the order was drafted with steps that NannyAgent would leave out
+            raise Conflict(f"The task was not created for NannyAgent on {agent.hostname}. Start the task again.")
         target = Target(order.target, order.vmid)
         script = scripts.named(tx, order.script_id or "", [agent.team_id])
         script, node_script = _for_node(tx, agent, target, script)
-        if script.id != order.script_id or not all(supports(agent, name) for name in options.relied_on(spec)):
+        if script.id != order.script_id:
             raise Conflict(
                 f"The task was created for a different agent version than the one on {agent.hostname}. Start the task "
                 "again."
@@ -280,15 +277,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return set() if spec.expects_snapshot else {spec.backup_storage} - {""}
 
     def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
-        """Store the holds that apply now. Its agent may have gone back to a version that cannot do it."""
-        is_special = patch_upgrade.is_upgrade(order) or patch_downgrade.is_downgrade(order)
-        agent = agent_store.find(tx, order.agent_id) if is_special else None
-        if agent is not None and (refusal := _refusal_by(agent, order)):
-            return order, refusal
-        spec = order.request_as(PatchSpec)
-        agent = agent_store.find(tx, order.agent_id) if spec.served_storages else None
-        if agent is not None and (refusal := served_storages.refusal_by(agent, spec)):
-            return order, refusal
+        """Store the holds that apply now."""
         if amends and order.parent_id is None and not patch_upgrade.is_upgrade(order):
             order = withholding.refresh(tx, order, now)
             if refusal := withholding.refusal(order.request_as(PatchSpec)):
@@ -451,15 +440,6 @@ def check_arguments(request: PatchTerms) -> None:
         raise ValidationFailed(f"script_args: cannot be split into arguments: {error}.", field="script_args") from None
 
 
-def _refusal_by(agent: Agent, order: StoredOrder) -> str:
-    """Return why an agent would take a release upgrade or a downgrade for a plain patch."""
-    if patch_upgrade.is_upgrade(order):
-        return patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))
-    if patch_downgrade.is_search_step(order):
-        return patch_downgrade.refusal_of_step(agent)
-    return patch_downgrade.refusal_by(agent) if patch_downgrade.is_downgrade(order) else ""
-
-
 def _require_allowed(
     tx: Tx, agent: Agent, target: Target, spec: PatchSpec, script: Script | None, now: datetime
 ) -> None:
@@ -517,18 +497,18 @@ def _with_checks(tx: Tx, spec: PatchSpec, person: Person, agent: Agent, place: T
     if check is not None and person.id == UNLISTED:
         return replace(spec, regression_check=replace(check, alone=True))
     is_guest = not target_key.parse(place.key).is_host
-    is_unread = is_guest and CLIENT_CHECK in agent.features and not links.are_known(tx, place)
+    is_unread = is_guest and capability.is_current(agent) and not links.are_known(tx, place)
     tries = scheduled_scan.tries_health_check(tx, person, place)
     return replace(spec, tries_health_check=tries, reads_connections=is_unread, regression_check=check)
 
 
 def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: TargetId) -> PatchSpec:
     """Return a spec with the further options that its agent and script have; the forecast warns of the others."""
-    if spec.restart_services and script_support.obstacle(agent, script, RESTART_SERVICES):
+    if spec.restart_services and script_support.obstacle(agent, script, script_support.RESTART_SERVICES):
         spec = replace(spec, restart_services=False, restart_except=[])
-    if not script_support.obstacle(agent, script, INVENTORY):
+    if not script_support.obstacle(agent, script, script_support.INVENTORY):
         spec = replace(spec, known_inventory=fleet_installed.known_digest(patch_status_store.find(tx, *place)))
-    if spec.mode == "apply" and not script_support.obstacle(agent, script, PINS):
+    if spec.mode == "apply" and not script_support.obstacle(agent, script, script_support.PINS):
         spec = replace(spec, pins=[])
     if not script_support.obstacle(agent, script, script_support.FIXES):
         spec = replace(spec, fixes=cve.security_fixes(tx, place))

@@ -1,4 +1,4 @@
-"""The options of a patch order: validation, required agent features, and storage."""
+"""The options of a patch order: validation and storage."""
 
 import re
 import shlex
@@ -9,41 +9,19 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from nanny_ops.control.agents import capability
-from nanny_ops.control.agents.capability import supports
-from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.agents.feature import (
-    CHECK_PROBES,
-    CLIENT_CHECK,
-    CLONE_ONLY,
-    DRY_RUN_PROBES,
-    FEATURES,
-    HOOKS,
-    IMAGES,
-    PROBES,
-    PROTECTION,
-    PRUNE,
-    QEMU,
-    REGRESSION_CHECK,
-    SCRIPT_OPTIONS,
-    UPDATERS,
-    VERSIONS,
-)
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_order import (
     ANY_STORAGE,
     DECLARED,
     OPTIONS,
-    SNAPSHOT_HOURS,
     SNAPSHOT_KEEP,
     PatchOptions,
-    option_argv,
 )
 from nanny_ops.protocol.probe import CHECKS_FOLDER, Probe
 from nanny_ops.protocol.text.example_address import WHY, is_example
@@ -89,46 +67,6 @@ def check(tx: Tx, options: PatchOptions, target: str, team_id: str) -> None:
         scripts.named(tx, hook.script_id, [team_id])
     for place, probe in enumerate(options.probes):
         _check_probe(f"probes.{place}", probe)
-
-
-def needed(options: PatchOptions, target: str) -> dict[str, str]:
-    """Return the agent features that an order needs, each with the option that needs it."""
-    requested = {
-        SCRIPT_OPTIONS: bool(option_argv(options)),
-        PROTECTION: options.protect != "none",
-        PRUNE: _differs(options),
-        HOOKS: bool(options.hooks),
-        PROBES: bool(options.probes or options.bake_seconds),
-        CHECK_PROBES: any(probe.kind == "check" for probe in options.probes),
-        **{option.feature: True for name, option in DECLARED.items() if option.feature and getattr(options, name)},
-        QEMU: target_key.parse(target).is_vm,
-    }
-    return {name: FEATURES[name] for name, wanted in requested.items() if wanted}
-
-
-def relied_on(spec: PatchSpec) -> list[str]:
-    """Return the features that a draft has used since its agent had them; another agent would do something else."""
-    used = {
-        CLIENT_CHECK: spec.client,
-        CLONE_ONLY: spec.clone_only,
-        DRY_RUN_PROBES: spec.dry_run_probes,
-        IMAGES: spec.update_images,
-        REGRESSION_CHECK: spec.is_only_regression_check,
-        UPDATERS: spec.run_updaters,
-        VERSIONS: spec.limit,
-    }
-    return [name for name, value in used.items() if value]
-
-
-def require_support(agent: Agent, options: PatchOptions, target: str) -> None:
-    """Raise Conflict unless the agent supports everything that an order needs."""
-    missing = {name: subject for name, subject in needed(options, target).items() if not supports(agent, name)}
-    if missing:
-        raise Conflict(
-            f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot do this: "
-            f"{'; '.join(missing.values())}. {capability.remedy(agent).capitalize()}, or leave that out.",
-            features=sorted(missing),
-        )
 
 
 def script_arguments(spec: Mapping[str, Any]) -> list[str]:
@@ -179,14 +117,6 @@ def spec_to_stored(spec: PatchSpec) -> dict[str, Any]:
     if spec.updaters is not None:
         stored["updaters"] = {name: value for name, value in stored["updaters"].items() if value}
     return stored
-
-
-def _differs(options: PatchOptions) -> bool:
-    """Return whether the snapshot retention differs from the default that every agent applies."""
-    requested = (options.snapshot_keep, options.snapshot_max_age_hours)
-    return options.protect.endswith("snapshot") and any(
-        item not in (None, default) for item, default in zip(requested, (SNAPSHOT_KEEP, SNAPSHOT_HOURS), strict=True)
-    )
 
 
 def _plain(options: PatchOptions) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.applications.status import Known
@@ -29,7 +29,6 @@ from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
 from nanny_ops.protocol.agents.realtime import PRUNE_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
@@ -85,12 +84,6 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     channel = PRUNE_OPERATIONS
     placed_by = "POST /api/prunes or 'nanny-ops snapshot prune'"
     uncancellable = "The agent has started to remove the snapshots; the task can no longer be cancelled."
-
-    def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
-        """Also raise Conflict for backups, if the agent removes only snapshots."""
-        if PRUNE_BACKUPS not in agent.features and any(one.volume for one in order.request_as(PruneSpec).snapshots):
-            raise Conflict(f"The agent on {agent.hostname} cannot remove backups; update it.")
-        return super().for_agent(tx, order, agent, now)
 
     def read_result(self, result: PruneResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the outcome for each snapshot."""
@@ -338,8 +331,8 @@ class _Choice:
             return "unknown", presence.reason or "The state of its guest is unknown."
         if agent is None:
             return "no_agent", missing_agent.explain(tx, guest.scope, guest.node)
-        if (PRUNE_BACKUPS if row.kind == "backup" else PRUNE) not in agent.features:
-            return "cannot", f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot; update it."
+        if refusal := capability.refusal(agent, KIND.name):
+            return "cannot", refusal
         for other in prune_store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):
             return "ordered", f"{other.id} is {other.status}."
         try:

@@ -10,9 +10,8 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents import query as query_service
-from nanny_ops.control.agents.capability import VM_REBOOT, supports
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -28,7 +27,6 @@ from nanny_ops.control.patching.spec import RebootProof, RebootSpec
 from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol import kernel_trial
-from nanny_ops.protocol.agents.feature import REBOOT, REBOOT_CHECK
 from nanny_ops.protocol.agents.realtime import REBOOT_OPERATIONS
 from nanny_ops.protocol.logic import node_reboot, target_key
 from nanny_ops.protocol.logic.package_list import plain
@@ -36,7 +34,6 @@ from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, RebootResult
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
-UNSUPPORTED = "The agent on {} (version {}) does not support reboots; update it."
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
 UNCONFIRMED_REBOOT = (
     "The agent acknowledged the reboot, but no report confirmed it in time, so it is unknown whether the target "
@@ -63,19 +60,14 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
     def draft(self, tx: Tx, person: Person, agent: Agent, request: RebootRequest, now: datetime) -> Draft:
         """Check a request and return its draft. Raises Conflict, ValidationFailed."""
         del person
-        if not supports(agent, REBOOT):
-            raise Conflict(UNSUPPORTED.format(agent.hostname, agent.version or "unknown"), features=[REBOOT])
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
-        if target_key.parse(target.name).is_vm and not supports(agent, VM_REBOOT):
+        if target_key.parse(target.name).is_vm and capability.is_nannyagent(agent):
             raise ValidationFailed(f"vmid: {CONTAINERS}", field="vmid")
         policies.require_allowed(tx, agent, self.name, target.vmid, now)
         _require_no_other(tx, agent, target)
         spec = {"reason": plain(request.reason), "timeout_seconds": request.timeout_seconds, "force": request.force}
         if target.vmid is None and (expected := kernel.expected(tx, agent)):
             spec["kernel"] = expected
-        is_unchecked = target.vmid is None and not request.force and REBOOT_CHECK not in agent.features
-        if is_unchecked and shared_services.of(tx, agent).bind_nodes:
-            spec["keep_quorum"] = True  # an older agent has only the stricter check of a rollout
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
 
     def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:

@@ -2,15 +2,13 @@
 
 from datetime import datetime, timedelta
 
-from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec, UpgradeSpec
 from nanny_ops.control.patching.store import release_upgrade_store
-from nanny_ops.protocol.agents.feature import REPAIR_WAIT
 from nanny_ops.protocol.patch import PatchRequest
-from nanny_ops.protocol.release_upgrade import OPERATION, SNAPSHOT_HOURS
+from nanny_ops.protocol.release_upgrade import SNAPSHOT_HOURS
 
 
 class UpgradePatch(PatchRequest):
@@ -20,21 +18,6 @@ class UpgradePatch(PatchRequest):
 def is_upgrade(order: StoredOrder) -> bool:
     """Return whether an order is a release upgrade."""
     return order.kind == "patch" and order.request_as(UpgradeSpec).release_upgrade is not None
-
-
-def may_wait(order: StoredOrder) -> bool:
-    """Return whether an order is an upgrade that waits for a repair if it fails."""
-    upgrade = order.request_as(PatchSpec).release_upgrade
-    return upgrade is not None and upgrade.wait_for_repair_seconds > 0
-
-
-def refusal_by(agent: Agent, *, waits: bool = False) -> str:
-    """Return why an agent gets no upgrade; one that does not know the field would run a plain patch instead."""
-    if OPERATION not in agent.features:
-        return f"The agent on {agent.hostname} cannot upgrade a release; update it."
-    if waits and REPAIR_WAIT not in agent.features:
-        return f"The agent on {agent.hostname} cannot wait for a repair, and would roll back at once; update it."
-    return ""
 
 
 def keeps_snapshot(tx: Tx, order_id: str | None, made_at: datetime, now: datetime) -> bool:

@@ -11,7 +11,7 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.agents.restart import RestartRequest, unit_problem
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
@@ -34,12 +34,10 @@ class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
     uncancellable = "The service is already being restarted."
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: RestartRequest, now: datetime) -> Draft:
-        """Check the unit, the agent and its policy. Raises Conflict, NotFound, ValidationFailed."""
+        """Check the unit and the agent's policy. Raises Conflict, NotFound, ValidationFailed."""
         del person
         if problem := unit_problem(request.unit):
             raise ValidationFailed(problem, field="unit")
-        if self.name not in agent.features:
-            raise Conflict(f"The agent on {agent.hostname} cannot restart services; update it.")
         target = order_target.find(tx, agent, request.vmid)
         policies.require_allowed(tx, agent, self.name, target.vmid, now)
         spec = {"unit": request.unit, "timeout_seconds": request.timeout_seconds}

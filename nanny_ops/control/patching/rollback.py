@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import rollback as advisory_rollback
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -228,13 +228,9 @@ def _require_free(tx: Tx, guest: Guest, now: datetime, *, is_automatic: bool) ->
 
 
 def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
-    """Raise Conflict if the agent is too old, or its policy forbids the rollback."""
-    if KIND.name not in agent.features:
-        version = agent.version or "unknown"
-        raise Conflict(
-            f"The agent on {agent.hostname} (version {version}) cannot roll a guest back on request. Update the "
-            "agent, or roll the guest back in Proxmox VE."
-        )
+    """Raise Conflict if the agent gets no rollback, or its policy forbids the rollback."""
+    if refusal := capability.refusal(agent, KIND.name):
+        raise Conflict(f"{refusal} Alternatively, roll the guest back in Proxmox VE.")
     if (policy := policies.get_policy(tx, agent)) is not None:
         limited = policy.scripts is not None or policy.signatures == "offline" or policy.threshold > 1
         operation = permitting_operation(policy.operations or (), limits_scripts=limited)

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.capability import IMPLIED, SCHEDULED_SCAN
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -23,6 +22,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import scan_store
 from nanny_ops.control.patching.store.scan_store import Candidate
 from nanny_ops.errors import NannyError
+from nanny_ops.protocol.agents.version import is_below_minimum
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.text.clock import EPOCH, stamp
 
@@ -30,8 +30,6 @@ from nanny_ops.protocol.text.clock import EPOCH, stamp
 SCAN_AUTHOR = "survey"
 #: For how long an agent is new: somebody waits for its first checks, which follow each other at once.
 NEW = timedelta(hours=1)
-#: Earliest and latest time of the first check by an agent of an earlier release, whose programs expect no order yet.
-FIRST, SPREAD = timedelta(minutes=10), timedelta(hours=1)
 #: Seconds that a scan waits for its agent, and that its script may run.
 EXPIRY, TIMEOUT_SECONDS = timedelta(hours=1), 900
 #: The part of the interval after which a check is due at the earliest; each target has its own offset in the rest.
@@ -57,8 +55,8 @@ def find_due(tx: Tx, interval: timedelta, now: datetime, *, of_new: bool = False
 
     These are the targets of the new agents, or of all others; so the two can be looked for at the same time.
     """
-    dialects = [dialect for dialect, implied in IMPLIED.items() if SCHEDULED_SCAN in implied]
-    search = scan_store.Search(dialects, SCAN_AUTHOR, now - NEW, of_new, now - interval * EARLIEST)
+    outdated = [version for version in agent_store.versions(tx) if is_below_minimum(version)]
+    search = scan_store.Search(outdated, SCAN_AUTHOR, now - NEW, of_new, now - interval * EARLIEST)
     due: dict[str, Candidate] = {}
     for found in scan_store.candidates(tx, search, now):
         if len(due) < BATCH_SIZE and found.agent_id not in due and _due_at(found, interval) <= now:
@@ -95,7 +93,7 @@ def _due_at(found: Candidate, interval: timedelta) -> datetime:
         return tried
     share = int.from_bytes(hashlib.sha256(f"{found.scope} {_key(found)}".encode()).digest()[:4]) / 2**32
     if tried == EPOCH:
-        return found.enrolled_at + (timedelta() if found.has_joined else FIRST + SPREAD * share)
+        return found.enrolled_at
     return tried + interval * (EARLIEST + (1 - EARLIEST) * share)
 
 

@@ -1,15 +1,15 @@
-"""The further options of patch scripts, which need an agent that passes them on and a script that declares them."""
+"""The further options of patch scripts, which a script must declare; NannyAgent passes none of them on."""
 
 import re
 from functools import lru_cache
 
-from nanny_ops.control.agents.capability import supports
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.scripts.store.script_store import Script
-from nanny_ops.protocol.agents.feature import INVENTORY
 
-#: The option ``--fixes``; it came to agents together with the inventory.
-FIXES = "fixes"
+#: The names by which a script declares its further options, in lines ``# nanny-ops: NAME``.
+FIXES, INVENTORY, PINS = "fixes", "inventory", "pins"
+RESTART_SERVICES, RESTART_ALSO, VERSIONS = "restart-services", "restart-also", "versions"
 #: The option ``--downgrade-step``, which each step of a search needs.
 DOWNGRADE_STEP = "downgrade-step"
 
@@ -29,4 +29,4 @@ def obstacle(agent: Agent, script: Script, feature: str) -> str:
     """Return the agent or script that lacks a feature, as the subject of a sentence; empty if neither does."""
     if not declares(script, feature):
         return f"The script {script.name}"
-    return "" if supports(agent, INVENTORY if feature == FIXES else feature) else f"The older agent on {agent.hostname}"
+    return f"NannyAgent on {agent.hostname}" if capability.is_nannyagent(agent) else ""

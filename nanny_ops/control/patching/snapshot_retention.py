@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from math import ceil
 
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
@@ -21,7 +21,6 @@ from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.spec import PatchSpec, SnapshotLimits
 from nanny_ops.control.patching.store import patch_store, prune_store
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.protocol.agents.feature import PRUNE
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, SNAPSHOT_HOURS, PatchOptions
 from nanny_ops.protocol.patch_report import PatchReport, Step, restored
 from nanny_ops.protocol.text.plural import counted
@@ -83,7 +82,8 @@ def _earlier(tx: Tx, agent: Agent, vmid: int) -> list[Snapshot]:
 def allows_prune(tx: Tx, agent: Agent) -> bool:
     """Return whether an agent takes orders to remove snapshots."""
     policy = policies.get_policy(tx, agent)
-    return PRUNE in agent.features and (policy is None or policy.operations is None or PRUNE in policy.operations)
+    is_allowed = policy is None or policy.operations is None or "prune" in policy.operations
+    return is_allowed and capability.is_current(agent)
 
 
 def _hours_until_expiry(row: Snapshot) -> int:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
@@ -24,7 +24,6 @@ from nanny_ops.control.patching.failure import held_versions, pinning, searches
 from nanny_ops.control.patching.store import hold_store, observation_store, pin_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NannyError
-from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import AckAnswer, Outcome
 from nanny_ops.protocol.order import Order, OrderResult
@@ -47,7 +46,7 @@ class UnpinSpec:
     """The stored request; all pins that are for neither ``keep`` nor ``holds`` are removed."""
 
     keep: list[str]
-    #: The names and patterns to pin. An agent before 0.10.0 ignores them, and reports no hold.
+    #: The names and patterns to pin.
     holds: list[str] = field(default_factory=list)
     #: Whether the pins of an open search are kept.
     with_search: bool = False
@@ -232,9 +231,8 @@ def _place(tx: Tx, target: Candidate, now: datetime) -> StoredOrder | str:
 
 
 def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
-    """Raise Conflict if the agent is too old, or its policy allows no patch of the target."""
-    if UNPIN not in agent.features:
-        raise Conflict(f"The agent on {agent.hostname} is too old to remove pins without a patch; update it.")
+    """Raise Conflict if the agent gets no such task, or its policy allows no patch of the target."""
+    capability.require(agent, KIND.name)
     policy = policies.get_policy(tx, agent)
-    operation = UNPIN if policy is not None and UNPIN in (policy.operations or ()) else "patch"
+    operation = KIND.name if policy is not None and KIND.name in (policy.operations or ()) else "patch"
     policies.require_allowed(tx, agent, operation, vmid, now, mode="apply")

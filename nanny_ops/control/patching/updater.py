@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
@@ -14,7 +14,6 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.updaters import status as application_status
-from nanny_ops.protocol.agents.feature import UPDATERS
 from nanny_ops.protocol.agents.policy import how_to_allow_feature
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
@@ -30,8 +29,8 @@ _NOT_THE_RELEASE = frozenset({"download_failed", "rate_limit", "refused", "inter
 
 def obstacle(tx: Tx, agent: Agent) -> str:
     """Return why an agent runs no updaters; empty if it does, or if its policy is not known."""
-    if UPDATERS not in agent.features:
-        return f"The agent on {agent.hostname} is too old to run updaters. Upgrade it first."
+    if refusal := capability.refusal_of(agent, "run updaters"):
+        return refusal
     if (policy := policies.get_policy(tx, agent)) is not None and not policy.updaters:
         return f"The local policy of {agent.hostname} does not allow updaters. {how_to_allow_feature('updaters')}"
     return ""
@@ -43,7 +42,7 @@ def with_plan(tx: Tx, spec: PatchSpec, agent: Agent, place: TargetId, vmid: int 
         return replace(spec, run_updaters=False)
     if spec.run_updaters and (reason := obstacle(tx, agent)):
         spec = replace(spec, run_updaters=False, updaters_obstacle=reason)
-    if UPDATERS not in agent.features:
+    if capability.is_nannyagent(agent):
         return spec
     if not spec.run_updaters:
         return replace(spec, updaters=UpdaterPlan())

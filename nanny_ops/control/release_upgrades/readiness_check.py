@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import readiness as fleet_readiness
@@ -15,7 +15,6 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import repair_wait, status_update
-from nanny_ops.errors import Conflict
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.readiness import TIMEOUT, ReadinessReport, ReadinessRequest, ReadinessResult
 
@@ -51,8 +50,7 @@ class ReadinessKind(OrderKind[ReadinessRequest, ReadinessResult, Order]):
         return order
 
     def _require_allowed(self, tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
-        if self.name not in agent.features:
-            raise Conflict(f"The agent on {agent.hostname} cannot check the readiness for a release; update it.")
+        capability.require(agent, self.name)
         policy = policies.get_policy(tx, agent)
         if policy is not None and self.name in (policy.operations or ()):
             policies.require_allowed(tx, agent, self.name, vmid, now)

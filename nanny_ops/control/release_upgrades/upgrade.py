@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
@@ -46,7 +46,7 @@ def obstacle(agent: Agent | None, target: str, known: ReadinessReport, *, is_own
         return f"nanny-ops upgrades only Debian {OLD}, and the guest was last seen with {known.label(known.release)}."
     if agent is None:
         return "No agent reports for its node."
-    return patch_upgrade.refusal_by(agent)
+    return capability.refusal_of(agent, "upgrade a release")
 
 
 def refusal_by_policy(tx: Tx, agent: Agent) -> str:
@@ -72,7 +72,7 @@ def place(tx: Tx, person: Person, request: ReleaseUpgradeRequest, key: str, now:
     _require_possible(tx, agent, target, now)
     _spare_storages(storage_server.served_by(tx, agent.cluster_pk or agent.id, target.vmid), request)
     if request.wait_for_repair_seconds:
-        _require_wait(agent, request)
+        _require_wait(request)
     own = {field.name for field in fields(ReleaseUpgrade)}
     terms = {field.name: getattr(request, field.name) for field in fields(request) if field.name not in own}
     terms["expires_at"] = request.expires_at or stamp(now + LIFETIME)
@@ -97,16 +97,14 @@ def _spare_storages(served: storage_server.Served, request: ReleaseUpgradeReques
         )
 
 
-def _require_wait(agent: Agent, request: ReleaseUpgradeRequest) -> None:
-    """Raise ValidationFailed or Conflict unless an upgrade can wait for a repair."""
+def _require_wait(request: ReleaseUpgradeRequest) -> None:
+    """Raise ValidationFailed unless an upgrade can wait for a repair."""
     if request.rollback == "never" or NO_SNAPSHOT in request.overrides:
         raise ValidationFailed(
             f"wait_for_repair_seconds: a wait ends with a rollback; leave out the rollback 'never' and the override "
             f"'{NO_SNAPSHOT}'.",
             field="wait_for_repair_seconds",
         )
-    if refusal := patch_upgrade.refusal_by(agent, waits=True):
-        raise Conflict(refusal)
 
 
 def _require_possible(tx: Tx, agent: Agent, target: order_target.Target, now: datetime) -> None:

@@ -19,7 +19,6 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import RESTART_ALSO
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.text.clock import EPOCH
@@ -104,7 +103,7 @@ def with_restarts(run: Run, target: Target, machine: Candidate, child: StoredOrd
     if not own.is_tried_by(_selected(run, child, spec.excluded)):
         return child
     script = scripts.named(run.tx, child.script_id or "", [child.team_id])
-    if script_support.obstacle(machine.agent, script, RESTART_ALSO):
+    if script_support.obstacle(machine.agent, script, script_support.RESTART_ALSO):
         return child
     return child.with_request(replace(spec, restart_also=own.units))
 

@@ -34,12 +34,21 @@ from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.rollouts import image_limit, updater_limit
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, LEFT_FOR_NODE, NEXT_BOOT, NOT_CHECKED, NOT_SAVED
-from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
+from nanny_ops.protocol.rollout import (
+    IMAGES,
+    RESTART_SERVICES,
+    UPDATERS,
+    VERSIONS,
+    PlannedApplication,
+    PlannedImage,
+    PlannedPackage,
+    PlannedTarget,
+    RolloutTerms,
+)
 from nanny_ops.protocol.text.clock import stamp_optional
 
 #: Packages that usually require a reboot; a container has no kernel of its own.
@@ -214,8 +223,7 @@ class Planner:
             lacks.append(IMAGES)
         if policy.run_updaters and updater.obstacle(self._tx, agent):
             lacks.append(UPDATERS)
-        watches = any(probe.kind == "services" for probe in policy.probes)
-        return [*lacks, WATCH] if watches and WATCH not in agent.features else lacks
+        return lacks
 
     def _enter(self, scope: str) -> None:
         if scope != self._scope:
@@ -334,8 +342,6 @@ class Planner:
             and any(other.guest and not self.fleet.down_reason(other) for other in in_scope)
         ):
             return "A reboot stops its guests; 'nanny-ops node patch' migrates them first."
-        if self._terms.policy.probes and machine.agent and DRY_RUN_PROBES not in machine.agent.features:
-            return "Its agent cannot repeat probes after a reboot or the bake time; update it."
         return ""
 
 

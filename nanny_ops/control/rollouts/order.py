@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.capability import APPROVED_PLANS, supports
+from nanny_ops.control.agents import capability
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet import missing_agent
@@ -19,7 +19,6 @@ from nanny_ops.control.patching.rollback import AutomaticRollback
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.probe import STATELESS
@@ -33,8 +32,8 @@ def draft(
     """Return the order for a step, not yet stored. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
     if (agent := machine.agent) is None:
         raise Conflict(missing_agent.explain(tx, machine.place.scope, machine.node))
-    if request.approvers and not supports(agent, APPROVED_PLANS):
-        raise Conflict(f"The agent on {agent.hostname} cannot be limited to an approved plan; replace it.")
+    if request.approvers:
+        capability.require_current(agent, "be limited to an approved plan")
     person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})
     vmid = target_key.parse(machine.target).in_request
     spec: dict[str, Any] = {"name": machine.name, "node": machine.node}
@@ -78,7 +77,7 @@ def draft_rollback(
 
 def can_probe(request: RolloutRequest, machine: Candidate) -> bool:
     """Return whether the policy has probes that the target's agent can run without a patch."""
-    capable = machine.agent is not None and DRY_RUN_PROBES in machine.agent.features
+    capable = machine.agent is not None and not capability.is_nannyagent(machine.agent)
     return (
         capable and request.policy.mode == "apply" and any(probe.kind in STATELESS for probe in request.policy.probes)
     )

@@ -27,7 +27,6 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.tested_store import Proof
 from nanny_ops.control.rollouts.tested import Offer, Tested
 from nanny_ops.control.scripts import scripts
-from nanny_ops.protocol.agents.feature import VERSIONS
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
@@ -63,7 +62,8 @@ def _limit(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> 
     request, follows = run.request, _follows_canary(run)
     if child.request_as(PatchSpec).mode != "apply" or not (follows or request.min_age_hours) or machine.agent is None:
         return child, False
-    if script_support.obstacle(machine.agent, scripts.named(run.tx, child.script_id or "", [child.team_id]), VERSIONS):
+    script = scripts.named(run.tx, child.script_id or "", [child.team_id])
+    if script_support.obstacle(machine.agent, script, script_support.VERSIONS):
         return child, False  # the plan has said so
     found = _installed(run, target)
     if found is None and not was_checked(run, target) and (request.min_age_hours or _tested(run)):

@@ -10,6 +10,8 @@ from itertools import islice, takewhile
 import msgspec
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import capability
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.gate import exclusion as guest_exclusion
@@ -106,6 +108,9 @@ def _schedules(tx: Tx, agent: HostAgent) -> Iterator[Schedule]:
 
 def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iterator[OfflineOrder]:
     """Yield the agent's open orders of the current run, and new ones for the next occurrences."""
+    known = agent_store.find(tx, agent.id)
+    if known is None or not known.version or not capability.is_current(known):  # it would begin them without a lease
+        return
     schedule = schedule_run.advance_if_due(tx, schedule, now)
     drafts = offline_order.drafts(tx, schedule, now, agent.id)
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and run.occurrence is not None:

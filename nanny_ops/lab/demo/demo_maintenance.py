@@ -53,7 +53,7 @@ def _await_agents(http: httpx.Client, lab: Lab) -> None:
     deadline = time.monotonic() + TIMEOUT
     while time.monotonic() < deadline:
         hosts, guests = (http.get(path).raise_for_status().json() for path in ("/api/agents", "/api/proxmox/guests"))
-        if guests["total"] == len(lab.cluster.list_guests()) and all(host["features"] for host in hosts["items"]):
+        if guests["total"] == len(lab.cluster.list_guests()) and all(host["last_seen"] for host in hosts["items"]):
             return
         time.sleep(0.3)
     raise MachineError(f"the agents have not reported within {TIMEOUT} s")

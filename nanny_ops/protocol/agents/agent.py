@@ -30,7 +30,7 @@ class BreakerState:
 
 @dataclass(frozen=True, kw_only=True)
 class Agent(AgentStatus):
-    """An agent; ``cluster`` is the ID of its cluster, ``features`` lists its optional capabilities."""
+    """An agent; ``cluster`` is the ID of its cluster, ``features`` lists the kinds of tasks that it gets."""
 
     __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 

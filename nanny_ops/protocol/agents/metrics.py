@@ -5,7 +5,6 @@ from typing import Annotated
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
-from nanny_ops.protocol.agents.feature import Features
 from nanny_ops.protocol.agents.kernels import NodeKernels
 from nanny_ops.protocol.agents.policy import PolicyReport
 
@@ -84,9 +83,8 @@ class SystemMetrics:
     location: Text = "unknown"
     filesystem_info: Annotated[list[Filesystem], MaxLen(1024)] = field(default_factory=list)
     block_devices: Annotated[list[BlockDevice], MaxLen(1024)] = field(default_factory=list)
-    #: Version of the agent and its optional capabilities.
+    #: Version of the agent.
     version: Text = ""
-    features: Features = field(default_factory=list)
     #: The machine's policy, sent with every tenth report; null means that it is not included.
     policy: PolicyReport | None = None
     #: Null if the host is no Proxmox VE node, if its kernels cannot be read, and from agents before 0.9.0.

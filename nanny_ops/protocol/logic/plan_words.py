@@ -5,13 +5,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
 from nanny_ops.protocol import kept_by
-from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import way_back
 from nanny_ops.protocol.logic.way_back import NO_PROTECTION, Way, lacks_protection
 from nanny_ops.protocol.patch_order import ANY_COUNT
-from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, Ring, RolloutPlan, RolloutTerms
+from nanny_ops.protocol.rollout import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, PlannedRing, PlannedTarget, Ring, RolloutPlan, RolloutTerms
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.updater import WHY_NOT_UPDATED
@@ -319,7 +318,7 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
     is_checked = policy.probes or policy.update_images or policy.run_updaters
     if is_checked or any(hook.stage == "post" for hook in policy.hooks):
         yield from _ways_back(terms, targets, has_snapshots=snapshots)
-        yield from _watch(terms, targets)
+        yield from _watch(terms)
     else:
         yield "No health check runs after the patch, so nothing is rolled back."
     if len(targets) > 1 and policy.mode == "apply":
@@ -352,18 +351,14 @@ def _ways_back(terms: RolloutTerms, targets: Sequence[PlannedTarget], *, has_sna
         yield "In a guest without a snapshot, the suspected update is downgraded if its previous version was saved."
 
 
-def _watch(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
+def _watch(terms: RolloutTerms) -> Iterator[str]:
     if not any(probe.kind == "services" for probe in terms.policy.probes):
         return
-    if (but := _but(targets, WATCH)) is not None:
-        again = "" if terms.reboot == "never" else ", and is repeated after a reboot"
-        yield f"The health check waits for services to start and to stay up{again}{but}."
-        if terms.recheck_minutes:
-            later = counted(terms.recheck_minutes, "minute")
-            yield f"The health check is repeated {later} after the last patch; a failure then is only reported."
-    if older := join(target.name for target in targets if WATCH in target.lacks):
-        later = "" if terms.reboot == "never" else ", and nothing is rolled back after a reboot"
-        yield f"Services are checked only briefly on {older}{later}; update the agent."
+    again = "" if terms.reboot == "never" else ", and is repeated after a reboot"
+    yield f"The health check waits for services to start and to stay up{again}."
+    if terms.recheck_minutes:
+        later = counted(terms.recheck_minutes, "minute")
+        yield f"The health check is repeated {later} after the last patch; a failure then is only reported."
 
 
 def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:

@@ -8,8 +8,6 @@ from pathlib import Path
 import httpx
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.collection.conftest import Ansible
 from tests.integration.control.conftest import Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
@@ -37,7 +35,6 @@ def playbook(ansible: Ansible, installed: Path, server: Server, admin: httpx.Cli
     agent = enrol_by(server, admin, "pve1", platform="debian", platform_family="debian")
     agent.client.post("/api/proxmox/inventory", json=report).raise_for_status()
     agent.client.close()
-    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
     (ansible.home / "nanny.yml").write_text("plugin: nanny.ops.fleet\n")
     (ansible.home / "hosts").write_text("[control_plane]\nops ansible_host=127.0.0.1 ansible_port=1\n[nodes]\nops\n")
 

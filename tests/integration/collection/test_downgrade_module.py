@@ -5,8 +5,6 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.collection.test_orders import Worker
@@ -31,7 +29,6 @@ class Downgrader(Worker):
 @pytest.fixture
 def downgrader(enrol: Callable[..., Agent], server: Server) -> Iterator[Downgrader]:
     agent = enrol(platform="debian", platform_family="debian")
-    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
     Reporter(agent.client, cluster="downgrades").report(now(), 1)
     running = Downgrader(agent)
     running.start()

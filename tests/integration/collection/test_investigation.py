@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
 from tests.fakes.model import resolution
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
@@ -44,7 +43,6 @@ def test_investigate_approve_and_cancel(plane: Server, tmp_path: Path) -> None:
     with sign_in(plane, "operator") as operator:
         agent = enrol_by(plane, operator, "pve1")
         enrol_by(plane, operator, "offline").client.close()
-    plane.in_store(lambda tx: agent_store.change(tx, agent.id, features=["reboot"]))
     with closing(agent.client), investigating(agent):
         run = Ansible(plane.url, operator.headers["Authorization"].removeprefix("Bearer "), tmp_path).play(TASKS)
     assert (run.code, run.changes()) == (0, ["approved", "cancelled"]), run

@@ -58,7 +58,6 @@ def worker(enrol: Callable[..., Agent]) -> Iterator[Worker]:
     """An agent at work."""
     agent = enrol("pve1", platform="debian", platform_family="debian")
     running = Worker(agent)
-    agent.client.post("/api/agent", json={"system_metrics": {"features": ["reboot"]}})
     running.start()
     yield running
     running.stop()

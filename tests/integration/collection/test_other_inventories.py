@@ -9,8 +9,6 @@ from typing import Any
 import httpx
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.collection.conftest import Ansible
 from tests.integration.control.conftest import Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
@@ -52,7 +50,6 @@ def guests(server: Server, admin: httpx.Client) -> None:
     agent = enrol_by(server, admin, "pve1", platform="debian", platform_family="debian")
     agent.client.post("/api/proxmox/inventory", json=report).raise_for_status()
     agent.client.close()
-    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
     (web,) = admin.get("/api/proxmox/guests", params={"vmid": 101}).json()["items"]
     admin.put(f"/api/proxmox/guests/{web['id']}/exclusion").raise_for_status()
 

@@ -5,8 +5,6 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.collection.test_orders import OPENSSL, Worker
 from tests.integration.control.conftest import Agent, Server
@@ -34,7 +32,6 @@ class Upgrader(Worker):
 @pytest.fixture
 def upgrader(enrol: Callable[..., Agent], server: Server) -> Iterator[Upgrader]:
     agent = enrol(platform="debian", platform_family="debian")
-    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
     running = Upgrader(agent)
     running.start()
     yield running

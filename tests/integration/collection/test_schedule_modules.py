@@ -5,8 +5,6 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
 from tests.integration.collection.conftest import Ansible, task
 from tests.integration.control.conftest import Agent, Server
@@ -24,7 +22,6 @@ MONTH = (now().month + 5) % 12 + 1
 def host(server: Server, enrol: Callable[..., Agent]) -> dict[str, Any]:
     """Return the options that select a new host."""
     agent = enrol(platform="debian")
-    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
     return {"select": {"agents": [agent.id]}, "team": "default"}
 
 

@@ -17,6 +17,7 @@ import pytest
 from argon2 import PasswordHasher
 from argon2.profiles import CHEAPEST
 
+from nanny_ops import __version__
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.app import open_database, prepare
@@ -192,7 +193,8 @@ def enrol_by(server: Server, person: httpx.Client, hostname: str, **fields: Any)
         started = http.post("/api/auth", json={"action": "device-auth-start", "hostname": hostname}).json()
         allow = {"action": "authorize", "user_code": started["user_code"]}
         person.post("/api/auth", json=allow).raise_for_status()
-        claim = {"action": "register", "device_code": started["device_code"], "hostname": hostname, **fields}
+        claim = {"action": "register", "device_code": started["device_code"], "hostname": hostname}
+        claim |= {"version": __version__, **fields}
         answer = http.post("/api/auth", json=claim)
         answer.raise_for_status()
     tokens = answer.json()

@@ -7,10 +7,8 @@ from typing import Any
 
 import httpx
 
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.findings import finding_service, tracking
 from nanny_ops.control.schedules.store import offline_schedule_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import Server, enrol_by
 from tests.support.waiting import until
@@ -83,7 +81,6 @@ def make(server: Server, team_id: str, person: httpx.Client, admin: httpx.Client
 
 def _orders(server: Server, team_id: str, person: httpx.Client) -> dict[str, str]:
     node = enrol_by(server, person, f"node-{team_id}", platform="debian", platform_family="debian")
-    server.in_store(lambda tx: agent_store.change(tx, node.id, features=list(ANNOUNCED)))
     chosen = {"policy": POLICY, "all": False, "select": {"agents": [node.id]}}
     closed = {**WINDOW, "cron": f"0 {(now().hour + 12) % 24} * * *"}
     ids = {

@@ -13,7 +13,6 @@ from nanny_ops.control.accounts import users
 from nanny_ops.control.findings import tracking
 from nanny_ops.control.legacy.order import file_name
 from nanny_ops.protocol import signature
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.fakes.release import archive
 from tests.support.served_app import ServedApp
@@ -95,7 +94,7 @@ class Site:
     def reading(self, agent_id: str) -> dict[str, Any]:
         sizes = ("memory_usage", "memory_total", "memory_used", "memory_free", "memory_available", "cpu_cores")
         sizes += ("cpu_usage", "disk_usage", "disk_total", "disk_used", "disk_free")
-        named = {"agent_id": agent_id, "timestamp": stamp(now()), "hostname": "h", "features": list(ANNOUNCED)}
+        named = {"agent_id": agent_id, "timestamp": stamp(now()), "hostname": "h"}
         return named | dict.fromkeys(sizes, 8)
 
     def guest(self) -> int:

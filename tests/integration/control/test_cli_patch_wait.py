@@ -18,7 +18,6 @@ import typer
 from nanny_ops.cli.operator.patching import patch_wait
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.errors import Unreachable
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
 from tests.support.waiting import until
@@ -38,7 +37,6 @@ def run_unit(
     line = UNIT.replace("/usr/local/bin", str(Path(sys.executable).parent)).replace("--tag web", targets)
     line = line.replace("--careful", way)
     for agent, _ in ends:  # a careful patch needs an agent of today
-        server.in_store(partial(agent_store.change, agent_id=agent.id, features=list(ANNOUNCED)))
     token = operator.headers["Authorization"].removeprefix("Bearer ")
     env = {"PATH": os.defpath, "NANNY_URL": server.url, "NANNY_TOKEN": token}
 

@@ -6,8 +6,6 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import Page, expect
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.support.console import OpenConsole, check_page, confirm
@@ -46,7 +44,6 @@ def test_first_schedule_can_be_set_up_and_changed_in_the_browser(plane: Server, 
     expect(step).to_contain_text("Join a node")
     look_at(page, "first-steps-empty")
     with sign_in(plane, "admin") as api, (agent := enrol_by(plane, api, "pve1")).client:
-        plane.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
         node = Reporter(agent.client)
         node.report(now(), 3)
         expect(step).to_contain_text("See the updates")

@@ -10,7 +10,6 @@ import pytest
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.main import app
-from nanny_ops.control.agents.store import agent_store
 from tests.fakes.model import EPISODE, ModelServer, resolution, serve_model, step
 from tests.integration.control.conftest import Agent, Server, make_server, sign_in
 from tests.integration.control.conversation import Conversation, investigating
@@ -45,10 +44,8 @@ def operator(server: Server) -> Iterator[httpx.Client]:
 
 
 @pytest.fixture
-def agent(server: Server, enrol: Callable[..., Agent]) -> Agent:
-    enrolled = enrol(platform="debian", platform_family="debian")
-    server.in_store(lambda tx: agent_store.change(tx, enrolled.id, features=["investigation", "reboot"]))
-    return enrolled
+def agent(enrol: Callable[..., Agent]) -> Agent:
+    return enrol(platform="debian", platform_family="debian")
 
 
 def start(client: httpx.Client, agent_id: str) -> str:

@@ -6,15 +6,11 @@ import httpx
 
 from nanny_ops.client import Client
 from nanny_ops.client.maintenance import PATH
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.control.conftest import Agent, Server
 
 
 def node_agent(server: Server, enrol: Callable[..., Agent], name: str) -> Agent:
-    agent = enrol(name, platform="debian")
-    server.in_store(lambda tx: agent_store.change(tx, agent.id, features=list(ANNOUNCED)))
-    return agent
+    return enrol(name, platform="debian")
 
 
 def test_roles_teams_keys_and_bad_input(

@@ -8,6 +8,7 @@ from typing import Any
 import httpx
 import pytest
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.protocol.text.clock import now, parse_stamp, stamp
 from tests.integration.control.conftest import Agent, Server
@@ -88,13 +89,12 @@ def test_a_wrong_field_is_named(operator: httpx.Client, agent: Agent, fields: di
     assert error["details"]["field"] == named
 
 
-def test_a_virtual_machine_is_refused_while_its_agent_cannot_reach_it(
-    server: Server, operator: httpx.Client, agent: Agent
-) -> None:
+def test_a_virtual_machine_is_refused_for_nannyagent(server: Server, operator: httpx.Client, agent: Agent) -> None:
     add_guest(server, agent, 200, kind="qemu")
+    server.in_store(lambda tx: agent_store.change(tx, agent.id, dialect="nannyagent"))
     answer = place(operator, agent, vmid="200")
     error = answer.json()["error"]
-    assert (answer.status_code, error["details"]["features"]) == (409, ["qemu"])
+    assert answer.status_code == 409
     assert "virtual machine" in error["message"]
 
 

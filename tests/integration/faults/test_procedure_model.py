@@ -180,9 +180,9 @@ class ProcedureModel(RuleBasedStateMachine):
             self.orders[vmid] = await self.scene.order(**self.asked(vmid, case, hooked))
 
     def described(self, tx: Tx) -> bool:
-        """Tell whether the control plane knows what the agent can do."""
+        """Tell whether the control plane has heard from the agent."""
         agent = agent_store.find(tx, self.cast.agent)
-        return agent is not None and bool(agent.features)
+        return agent is not None and agent.last_seen is not None
 
     def furnish(self, vmid: int, case: Case) -> Room:
         """Make a guest as its case has it, with snapshots of others and of ours."""

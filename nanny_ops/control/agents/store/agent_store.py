@@ -45,7 +45,6 @@ class Agent:
     tags: list[str] = field(default_factory=list)
     attempt: str | None = None
     dialect: Dialect = API_V1
-    features: list[str] = field(default_factory=list)
     stream_seen_at: datetime | None = None
     enrolled_as: str | None = None
     #: The fields of ``NodeKernels``, as last reported.
@@ -134,6 +133,11 @@ def hostnames_without_node(tx: Tx, cluster_pk: str) -> list[str]:
     is_new = agents.c.cluster_pk.is_(None) & ~exists().where(nodes.c.scope == agents.c.id)
     query = select(agents.c.hostname).where(agents.c.team_id.in_(teams), agents.c.status == "active", is_new)
     return list(tx.connection.execute(query).scalars())
+
+
+def versions(tx: Tx) -> list[str]:
+    """Return the versions that the agents of all teams have reported."""
+    return list(tx.connection.execute(select(agents.c.version).distinct()).scalars())
 
 
 def list_teams(tx: Tx) -> list[str]:

@@ -15,8 +15,8 @@ from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport, restored
 
-#: The outcomes of a step that ran to its end. The failure under test may keep a service from restarting, and it fails
-#: the health check of an older agent; neither is a test result.
+#: The outcomes of a step that ran to its end. The failure under test may keep a service from restarting or an image
+#: from becoming healthy; neither is a test result.
 _FINISHED = (*GOOD, Outcome.PARTIAL, Outcome.UNHEALTHY)
 
 
@@ -32,21 +32,13 @@ class Changes:
         return {one.source for one in self._progress.on_trial}
 
     def place(self, wanted: Collection[str]) -> None:
-        """Place the order after which exactly these sources are downgraded. Raises as the draft of an order does.
-
-        An older agent needs two orders: this places the reinstallation, and the next call places the downgrade.
-        """
+        """Place the order after which exactly these sources are downgraded. Raises as the draft of an order does."""
         search, present = self._search, self.downgraded
         self._reopen_damage()
         drafts = self._run.drafts(self._machine)
         down = [one for source in sorted(set(wanted) - present) for one in self._installed(source)]
         restore = [one for one in self._progress.on_trial if one.source not in wanted]
-        if search.uses_steps and drafts.has_steps:
-            draft = drafts.step(down, restore)
-        elif restore:
-            draft, down = drafts.reinstall(restore), []
-        else:
-            draft = drafts.downgrade(down)
+        draft = drafts.step(down, restore)
         search.wanted = sorted(wanted)
         search.expected = sorted(present.intersection(wanted) | {one.source for one in down})
         self._run.place("downgrade" if down else "reinstall", draft, texts.change(search, down, restore))
@@ -85,7 +77,7 @@ class Changes:
         return [name for name in lost if name.endswith(".service") and name not in tried]
 
     def _installed(self, source: str) -> list[RecentUpdate]:
-        """Return the update of a source as the node lists it now; an older agent records a reinstallation anew."""
+        """Return the update of a source as the node lists it now, unless its versions have changed."""
         planned = [one for one in self._search.candidates if one.source == source]
         listed = [one for one in self._machine.updates if one.source == source]
         is_same = set(recent_updates.versions_of(*listed)) == set(recent_updates.versions_of(*planned))

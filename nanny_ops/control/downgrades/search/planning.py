@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import choices, steps, symptoms
+from nanny_ops.control.downgrades import choices, symptoms
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
@@ -49,7 +49,6 @@ def start(
         candidates=candidates,
         groups=ordering.groups(_preferred(tx, machine, [one for one in chosen if one.source in needs]), needs),
         left_out=scope.left_out,
-        uses_steps=steps.are_supported(tx, machine),
         reported=reported,
         patch_damage=damage if symptoms.DAMAGE in reported else None,
     )
@@ -88,11 +87,9 @@ def _unsupported(tx: Tx, machine: Machine) -> dict[str, str]:
             for one in machine.updates
             if one.is_vendor_release
         }
-    if images := [one.source for one in machine.updates if is_image(one.source)]:
-        if not steps.are_supported(tx, machine):
-            found |= dict.fromkeys(images, "needs the agent and the scripts of 0.9.0 or later")
-        elif image.obstacle(tx, machine.agent):
-            found |= dict.fromkeys(images, "the node does not allow changes of images")
+    images = [one.source for one in machine.updates if is_image(one.source)]
+    if images and image.obstacle(tx, machine.agent):
+        found |= dict.fromkeys(images, "the node does not allow changes of images")
     return found
 
 
@@ -160,11 +157,6 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
     ]
     if any(is_image(one.source) for one in search.candidates):
         found.append(downgrade_images.RECREATED)
-    if not search.uses_steps:
-        found.append(
-            "The node's agent or pinned script is older than 0.9.0. "
-            "The search therefore reinstalls updates from the repository, which must be reachable."
-        )
     return found
 
 

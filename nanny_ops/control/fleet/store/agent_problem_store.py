@@ -32,12 +32,6 @@ def missing_privileges(tx: Tx, agents: Collection[str]) -> dict[str, set[str]]:
     return found
 
 
-def lists_backups(tx: Tx, agent_id: str) -> bool:
-    """Return whether an agent has read the backups of a node."""
-    read = (facts.c.agent_id == agent_id) & (facts.c.section == "guest.backup") & (facts.c.state == "ok")
-    return tx.connection.execute(select(facts.c.section).where(read).limit(1)).first() is not None
-
-
 def policies(tx: Tx, agents: Collection[str]) -> dict[str, dict[str, Any]]:
     """Return the last policy report of each agent that has sent one."""
     query = select(agent_policies.c.agent_id, agent_policies.c.body).where(agent_policies.c.agent_id.in_(agents))

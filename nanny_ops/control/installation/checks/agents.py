@@ -1,13 +1,12 @@
 """Agents that are away, get no orders, lack something or are outdated, and nodes that have lost theirs."""
 
 import json
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from nanny_ops import __version__
-from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents import agent_service, capability
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -23,7 +22,7 @@ from nanny_ops.control.installation.problem import AFTER_A_REBOOT, AT_ONCE, SOON
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.dialect import API_V1
+from nanny_ops.protocol.agents.version import MIN_AGENT, MIN_AGENT_TEXT, release_of
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -59,7 +58,7 @@ def find(tx: Tx, team_id: str, settings: Settings, now: datetime) -> Iterator[Pr
     yield from _expiring_access(tx, reporting, now)
     yield from _doubtful_policies(tx, team_id, active)
     yield from _filling_disks(tx, team_id, reporting)
-    yield from _outdated(reporting)
+    yield from _other_versions(reporting)
 
 
 def _without_orders(tx: Tx, agents: Sequence[Agent], settings: Settings, now: datetime) -> Iterator[Problem]:
@@ -145,26 +144,31 @@ def _filling_disks(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Pr
             yield _problem(agent, "agent_disk", tone, f"The disk of {agent.hostname} is nearly full", detail, SOON)
 
 
-def _outdated(agents: Sequence[Agent]) -> Iterator[Problem]:
-    own = _release(__version__)
-    older = [agent for agent in agents if agent.dialect == API_V1 and () < _release(agent.version) < own]
-    if older:
-        names = first_of([f"{agent.hostname} ({agent.version})" for agent in older], MAX_NAMED)
-        yield Problem(
-            code="agents_outdated",
-            tone="warn",
-            title=f"{counted(len(older), 'agent is', 'agents are')} older than the control plane",
-            cause=f"The safeguards of {__version__} are missing on {names}.",
-            advice=f"To upgrade, {missing_agent.JOIN}; for an agent from a wheelhouse, 'nanny-ops agent update NAME'.",
-            path="/console/agents",
-            announce_after=timedelta(days=7),
-        )
+def _other_versions(agents: Sequence[Agent]) -> Iterator[Problem]:
+    own = release_of(__version__) or MIN_AGENT
+    releases = [(agent, release_of(agent.version) or own) for agent in agents if not capability.is_nannyagent(agent)]
+    upgrade = f"To upgrade, {missing_agent.JOIN}; for an agent from a wheelhouse, 'nanny-ops agent update NAME'."
+    if found := [agent for agent, release in releases if release < MIN_AGENT]:
+        title = f"{counted(len(found), 'agent is', 'agents are')} outdated"
+        cause = f"Nothing is scanned or patched on {_versions(found)}, because tasks need {MIN_AGENT_TEXT} or later."
+        yield _of_versions("agents_outdated", "bad", title, cause, upgrade, AT_ONCE)
+    if found := [agent for agent, release in releases if MIN_AGENT <= release < own]:
+        title = f"{counted(len(found), 'agent is', 'agents are')} older than the control plane"
+        cause = f"The fixes of {__version__} are missing on {_versions(found)}."
+        yield _of_versions("agents_outdated", "warn", title, cause, upgrade, timedelta(days=7))
+    if found := [agent for agent, release in releases if release > own]:
+        title = f"{counted(len(found), 'agent is', 'agents are')} newer than the control plane"
+        cause = f"The control plane has version {__version__}, and may misread the reports of {_versions(found)}."
+        yield _of_versions("agents_newer", "warn", title, cause, "Upgrade the control plane.", timedelta(days=1))
 
 
-def _release(version: str) -> tuple[int, ...]:
-    """Return the major and the minor version; nothing for another form."""
-    found = re.match(r"([0-9]{1,6})\.([0-9]{1,6})\.", version)
-    return tuple(map(int, found.groups())) if found else ()
+def _versions(agents: Sequence[Agent]) -> str:
+    return first_of([f"{agent.hostname} ({agent.version})" for agent in agents], MAX_NAMED)
+
+
+def _of_versions(code: str, tone: Tone, title: str, cause: str, advice: str, delay: timedelta) -> Problem:
+    path = "/console/agents"
+    return Problem(code=code, tone=tone, title=title, cause=cause, advice=advice, path=path, announce_after=delay)
 
 
 def _problem(agent: Agent, code: str, tone: Tone, title: str, cause: str, delay: timedelta | None) -> Problem:

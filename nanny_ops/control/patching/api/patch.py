@@ -35,7 +35,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
     404: {"description": "No such agent or script"},
     409: {
-        "description": "The agent is revoked or lacks a feature (details.features), the guest is gone or a "
+        "description": "The agent is revoked or outdated, NannyAgent lacks an option, the guest is gone or a "
         "template, or the key was used for another request"
     },
 }

@@ -71,8 +71,6 @@ class _Target:
     named: str
     is_host: bool
     is_excluded: bool
-    #: Why ``--allow-vendor`` would be refused; empty if it works.
-    vendor_refusal: str
     #: The time of its last check. A story has no clock, and each check drops the updates that have expired.
     seen_at: datetime
 
@@ -188,13 +186,10 @@ def of(
 
 
 def _target(tx: Tx, status: PatchStatus, named: str) -> _Target:
-    is_host = target_key.parse(status.target).is_host
-    agent = _agent(tx, status) if is_host else None
     return _Target(
         named=named,
-        is_host=is_host,
+        is_host=target_key.parse(status.target).is_host,
         is_excluded=has_exclusion(tx, status),
-        vendor_refusal=patch_downgrade.refusal_of_vendor_release(agent, None) if agent else "",
         seen_at=status.tried_at or EPOCH,
     )
 
@@ -237,8 +232,6 @@ def _of_suspect(update: RecentUpdate, target: _Target) -> Offer:
         return Offer(actions=[f"to downgrade {update.source} and keep all data, run '{line}'{fix}"], command=line)
     if refusal.code == "vendor":
         risk = f"the update of {update.source} counts as a vendor release, and may have migrated data"
-        if target.vendor_refusal:
-            return Offer(actions=[phrases.value(target.vendor_refusal)], notes=[risk])
         danger = HOST_VENDOR_RISK if target.is_host else VENDOR_RISK
         line = target.command(update.source, "--allow-vendor")
         action = f"if the vendor of {update.source} supports a downgrade, run '{line}'{fix}; {danger}"

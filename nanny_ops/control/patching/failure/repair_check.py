@@ -6,6 +6,7 @@ from datetime import datetime
 
 import msgspec
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies.graph import Graph
@@ -21,7 +22,6 @@ from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store, patch_store
-from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, WATCH
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -36,7 +36,7 @@ def with_probes(tx: Tx, own: FailureHistory, spec: PatchSpec, agent: Agent | Non
     A node without that state still reports the abilities of the target.
     """
     damage = own.damage
-    if damage is None or agent is None or DRY_RUN_PROBES not in agent.features:
+    if damage is None or agent is None or not capability.is_current(agent):
         return spec
     probes = [*msgspec.convert(damage.probes, list[Probe]), *damage.own_probes]
     probes += [probe for probe in spec.probes if probe.kind in STATELESS and probe not in probes]
@@ -48,7 +48,7 @@ def with_probes(tx: Tx, own: FailureHistory, spec: PatchSpec, agent: Agent | Non
 
 def _can_look(tx: Tx, damage: Damage, agent: Agent) -> bool:
     """Return whether the probe ``services`` can show the repair on the node of an agent."""
-    if damage.abilities and WATCH in agent.features:
+    if damage.abilities:
         return True
     patch = order_store.find(tx, damage.order_id)
     return patch is not None and not patch_upgrade.is_upgrade(patch) and carried_baseline.can_check(tx, patch, agent)

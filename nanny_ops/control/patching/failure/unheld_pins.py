@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
@@ -15,7 +16,6 @@ from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import package_store, pin_store
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.pins import PIN_FILE, as_pin
 
 ENDS_WITH_OTHER_HOLD = "These pins end with the hold of a related package; see 'nanny-ops hold list'."
@@ -75,7 +75,7 @@ def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
     if (pins.settled or pins.holds) and not pins.outlast(pinning.bound_to_holds(tx, team_id, target.place)):
         return ENDS_WITH_OTHER_HOLD
     named = naming.of_target(tx, team_id, target.place, target.name)
-    if target.agent is None or UNPIN not in target.agent.features:
+    if target.agent is None or not capability.is_current(target.agent):
         return f"To remove the pins from {target.name}, run 'nanny-ops patch {named}', or delete {PIN_FILE} there."
     where = f"--guest {named}" if target.guest else target.name
     step = f"run 'nanny-ops task run unpin {where} --watch'"

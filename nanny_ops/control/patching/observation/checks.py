@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 import msgspec
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -22,8 +23,7 @@ from nanny_ops.control.patching.failure import regressions, searches
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation.period import RETRY_AFTER, Period
 from nanny_ops.control.patching.store import observation_store
-from nanny_ops.errors import Conflict, NannyError
-from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
+from nanny_ops.errors import NannyError
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -111,8 +111,7 @@ def _agent_of(machine: Candidate, now: datetime) -> Agent | None:
 
 
 def _order(tx: Tx, agent: Agent, target: str, now: datetime) -> None:
-    if REGRESSION_CHECK not in agent.features:
-        raise Conflict(f"The agent on {agent.hostname} cannot make regression checks; update it.")
+    capability.require_current(agent, "make regression checks")
     person = Person(UNLISTED, UNLISTED, UNLISTED, is_admin=False, roles={agent.team_id: "operator"})
     request = PatchRequest(
         agent_id=agent.id,

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 
 import msgspec
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
@@ -12,7 +13,6 @@ from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.store.observation_store import KEY
-from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
 from nanny_ops.protocol.downgrade import SAVED_FOR
 from nanny_ops.protocol.regression import OBSERVATION_PERIOD, RegressionOrder
 
@@ -65,7 +65,7 @@ def current(status: PatchStatus | None, now: datetime) -> Period | None:
 
 def check_for(tx: Tx, agent: Agent | None, place: TargetId, now: datetime) -> RegressionOrder | None:
     """Return what makes a dry run of a target a regression check too; None if it needs none, or can have none."""
-    if agent is None or REGRESSION_CHECK not in agent.features:
+    if agent is None or not capability.is_current(agent):
         return None
     found = current(patch_status_store.find(tx, *place), now)
     return RegressionOrder(patch_id=found.patch_id) if found else None

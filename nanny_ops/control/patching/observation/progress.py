@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import datetime
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
@@ -14,7 +15,6 @@ from nanny_ops.control.patching.observation import news, unwatched
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation.period import FIRST_DAY, RETRY_AFTER, Period
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport
@@ -76,7 +76,7 @@ def _is_to_be_watched(tx: Tx, patch: StoredOrder, report: PatchReport) -> bool:
     if report.watch is None or report.rolled_back or not verdict.changed:
         return False
     agent = agent_store.find(tx, patch.agent_id)
-    return agent is not None and REGRESSION_CHECK in agent.features
+    return agent is not None and capability.is_current(agent)
 
 
 def _begin(tx: Tx, patch: StoredOrder, now: datetime) -> None:

@@ -13,7 +13,7 @@ from nanny_ops.control.db.tables.core import agents, duplicates, operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests, reporters
 from nanny_ops.control.fleet.installed import CHECK_DUE
-from nanny_ops.protocol.agents.feature import JOIN, QEMU
+from nanny_ops.protocol.agents.dialect import API_V1
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.text.clock import micros
 
@@ -26,7 +26,6 @@ class Candidate(NamedTuple):
 
     agent_id: str
     enrolled_at: datetime
-    has_joined: bool
     scope: str
     kind: str
     vmid: int
@@ -41,8 +40,8 @@ class Candidate(NamedTuple):
 class Search(NamedTuple):
     """Whose targets are wanted, and since when a check counts as recent."""
 
-    #: Agents of these dialects can check, unless they have an open order of this author.
-    dialects: Collection[str]
+    #: NannyAgent does not check, nor do agents of these versions or with an open order of this author.
+    outdated_versions: Collection[str]
     author: str
     #: Agents that have joined after this time are new; either they are wanted, or all others.
     new_since: datetime
@@ -64,7 +63,6 @@ def candidates(tx: Tx, search: Search, now: datetime) -> Iterator[Candidate]:
         .outerjoin(upkeep, _status_of(guests.c.kind + ":" + cast(guests.c.vmid, Text)))
         .where(guests.c.status == "running", guests.c.template.is_not(True), ~replaced)
         .where(guests.c.unknown_since.is_(None), guests.c.gone_at.is_(None))
-        .where((guests.c.kind == "lxc") | _names(agents.c.features, QEMU))
     )
     hosts = _targets(literal("host"), literal(0), now).outerjoin(upkeep, _status_of("host:" + agents.c.id))
     recent = micros(search.recent_since)
@@ -77,7 +75,7 @@ def candidates(tx: Tx, search: Search, now: datetime) -> Iterator[Candidate]:
 def _targets(kind: ColumnElement[str], vmid: ColumnElement[int], now: datetime) -> Select[Any]:
     """Select the fields of a candidate, and then those by which they are sorted."""
     columns: list[ColumnElement[Any]] = [
-        *(agents.c.id.label("agent_id"), agents.c.created_at, _names(agents.c.features, JOIN), _SCOPE),
+        *(agents.c.id.label("agent_id"), agents.c.created_at, _SCOPE),
         *(kind, vmid.label("vmid"), upkeep.c.looked_at, upkeep.c.tried_at),
         *(_names(upkeep.c.body, CHECK_DUE), _is_lost(now), _TRIED.label("tried"), agents.c.hostname.label("hostname")),
     ]
@@ -89,7 +87,7 @@ def _status_of(target: ColumnElement[str]) -> ColumnElement[bool]:
 
 
 def _can_check(search: Search, now: datetime) -> ColumnElement[bool]:
-    is_new = (agents.c.created_at > search.new_since) & _names(agents.c.features, JOIN)
+    is_new = agents.c.created_at > search.new_since
     busy = select(operations.c.agent_id).where(
         operations.c.created_by == search.author, operations.c.status.in_(OPEN), operations.c.agent_id.is_not(None)
     )
@@ -98,7 +96,8 @@ def _can_check(search: Search, now: datetime) -> ColumnElement[bool]:
         (is_new if search.of_new else ~is_new)
         & (agents.c.status != "revoked")
         & (agents.c.last_seen >= now - SILENCE)
-        & agents.c.dialect.in_(search.dialects)
+        & (agents.c.dialect == API_V1)
+        & agents.c.version.not_in(search.outdated_versions)
         & agents.c.id.not_in(busy)
         & agents.c.id.not_in(doubled)
     )

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.dependencies import addresses
 from nanny_ops.control.fleet import left_alone
@@ -26,7 +27,6 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import client_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.agents.feature import CLIENT_CHECK
 from nanny_ops.protocol.dependency import MAX_CLIENTS, ClientCheck
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import OPEN
@@ -142,7 +142,7 @@ def _begin_after(run: Run, target: Target, last: ClientRound) -> bool:
 
 
 def _can_check(run: Run, fleet: Availability, client: Candidate) -> bool:
-    if client.agent is None or CLIENT_CHECK not in client.agent.features or is_silent(client.agent, run.now):
+    if client.agent is None or not capability.is_current(client.agent) or is_silent(client.agent, run.now):
         return False
     return not (fleet.down_reason(client) or left_alone.exclusion_of(client.guest, run.now))
 

@@ -2,8 +2,6 @@
 
 from datetime import timedelta
 
-from nanny_ops.control.agents.capability import supports
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import estimate
 from nanny_ops.control.patching.failure import condition, failure_history
@@ -15,7 +13,6 @@ from nanny_ops.control.rollouts import after_failure, verification, window
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.tries import catch_up, progress
-from nanny_ops.protocol.agents.feature import UNDO_LOSSES
 from nanny_ops.protocol.logic import way_back
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.logic.way_back import Way
@@ -112,8 +109,6 @@ def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) ->
     is_blind = search.trial is not None and search.trial.is_blind
     if search.limits.spares_guest and not _is_worth_its_risk(run, target, search.trial, record):
         return _why_spared(search)
-    if is_blind and not _looks_for_intake(run, record):
-        return "intake"
     # A blind try leaves room for the one that installs what its failure would free.
     if record.rollbacks + (2 if is_blind else 1) > run.request.max_rollbacks:
         return "rollbacks"
@@ -142,9 +137,3 @@ def has_way_back(run: Run, target: Target) -> bool:
     has_snapshot = any(report.protection and report.protection.kind == "snapshot" for report in reports)
     serves_storage = any(report.served_storages for report in reports)
     return Way.ROLLBACK in way_back.of(run.request.policy, has_snapshot=has_snapshot, serves_storage=serves_storage)
-
-
-def _looks_for_intake(run: Run, record: SearchRecord) -> bool:
-    patch = order_store.find(run.tx, record.tries[0].order_id)
-    agent = agent_store.find(run.tx, patch.agent_id) if patch else None
-    return agent is not None and supports(agent, UNDO_LOSSES)

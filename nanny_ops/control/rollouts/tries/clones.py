@@ -10,8 +10,7 @@ started only while the node has no other open test or rehearsed patch.
 
 from dataclasses import replace
 
-from nanny_ops.control.agents import policies
-from nanny_ops.control.agents.capability import supports
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -27,7 +26,6 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import wait_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.tries import progress
-from nanny_ops.protocol.agents.feature import CLONE_ONLY, UNDO_LOSSES
 from nanny_ops.protocol.logic import target_key, way_back
 from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import Outcome
@@ -73,7 +71,7 @@ def left_for_clones(run: Run, target: Target, patch: StoredOrder) -> list[Versio
     snapshot = verification.report_of(run, progress.failed_round(run, target).patch).snapshot_name()
     serves_storage = bool(patch.request_as(PatchSpec).served_storages)
     ways = way_back.of(run.request.policy, has_snapshot=bool(snapshot), serves_storage=serves_storage)
-    return versions if Way.ROLLBACK in ways and supports(agent, UNDO_LOSSES) else []
+    return versions if Way.ROLLBACK in ways else []
 
 
 def resume(run: Run, target: Target, patch: StoredOrder) -> None:
@@ -86,7 +84,7 @@ def resume(run: Run, target: Target, patch: StoredOrder) -> None:
 
 def is_allowed(run: Run, agent: agent_store.Agent | None) -> bool:
     """Return whether a node can make tries on clones, and its owner allows them."""
-    return agent is not None and supports(agent, CLONE_ONLY) and policies.allows_rehearsals(run.tx, agent)
+    return agent is not None and capability.is_current(agent) and policies.allows_rehearsals(run.tx, agent)
 
 
 def wait_reason(run: Run, target: Target, machine: Candidate) -> str:

@@ -18,7 +18,6 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import Conflict, NotFound
-from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.probe import Probe
@@ -32,7 +31,7 @@ PERSON = Person("user-1", "op@example.com", "op", False, {team_store.DEFAULT: "o
 @pytest.fixture
 def agent(database: Database, now: datetime) -> Agent:
     words = ("proxmox", "debian", "1", "", "6.8", "linux")
-    made = Agent("agent-1", team_store.DEFAULT, "pve1", *words, [], "active", now, features=[REBOOT])
+    made = Agent("agent-1", team_store.DEFAULT, "pve1", *words, [], "active", now)
     database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))
     return made
@@ -161,7 +160,6 @@ async def test_the_terms_of_a_patch_are_refused_by_a_fresh_policy_only(
         request = PatchRequest(agent_id="agent-1", vmid="101", **{"mode": "apply"} | terms)
         database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", at))
 
-    database.write_now(lambda tx: agent_store.change(tx, "agent-1", features=list(ANNOUNCED)))
     place(now)
     await tell(database, now, **policy)
     with pytest.raises(Conflict, match=reason) if reason else nullcontext():

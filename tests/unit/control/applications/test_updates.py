@@ -7,14 +7,11 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.patching import hold_admin, prune
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.prune import PruneSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.agents.feature import ANNOUNCED
-from nanny_ops.protocol.agents.feature import IMAGES as FEATURE
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.application import OutsideData
 from nanny_ops.protocol.logic import plan_words
@@ -167,24 +164,19 @@ def test_replaced_images_are_removed_with_their_snapshot_and_not_before(site: Si
     assert [item.images for item in order.request_as(PruneSpec).snapshots] == [[image_id(ONE)]]
 
 
-@pytest.mark.parametrize("cause", ["too old", "nanny-agent allow images"])
-def test_an_agent_that_may_not_update_images_still_patches_packages(site: Site, cause: str) -> None:
+def test_an_agent_that_may_not_update_images_still_patches_packages(site: Site) -> None:
     site.check()
     hold(site, "image:other")
-    if cause == "too old":
-        features = [name for name in ANNOUNCED if name != FEATURE]
-        site.sim.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=features))
-    else:
-        agent = HostAgent("pve1", TEAM, "pve1")
-        site.sim.database.write_now(lambda tx: policies.ingest(tx, agent, PolicyReport(), site.sim.now))
-    assert cause in " ".join(plan_of(site).warnings())
+    agent = HostAgent("pve1", TEAM, "pve1")
+    site.sim.database.write_now(lambda tx: policies.ingest(tx, agent, PolicyReport(), site.sim.now))
+    assert "nanny-agent allow images" in " ".join(plan_of(site).warnings())
     assert "The images of Docker Compose projects are updated too; not on " in " ".join(
         plan_words.describe(plan_of(site))
     )
     site.patch()
     record = site.record(next(job for job in reversed(site.sim.jobs) if job.machine.name == "db"))
     assert (record.mode, record.update_images, site.runs) == ("apply", False, {"test": ONE, "db": ONE, "wiki": TWO})
-    assert record.exclude == ([] if cause == "too old" else ["image:other"])
+    assert record.exclude == ["image:other"]
 
 
 @pytest.mark.safeguard

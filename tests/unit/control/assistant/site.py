@@ -26,7 +26,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.pve.inventory import InventoryReport
 from nanny_ops.protocol.supply import SupplyRequest
@@ -174,7 +173,6 @@ class Site:
             "active",
             at,
             last_seen=at,
-            features=list(ANNOUNCED),
         )
         agent_store.add(tx, agent)
         fleet_inventory.ingest(

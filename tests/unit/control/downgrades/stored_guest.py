@@ -7,10 +7,11 @@ from typing import Any
 import msgspec
 import pytest
 
+from nanny_ops import __version__
 from nanny_ops.control.advisories import fixes
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.downgrades import plan as downgrade_plan
-from nanny_ops.control.downgrades import symptoms
+from nanny_ops.control.downgrades import steps, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
@@ -23,7 +24,6 @@ from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.failure import failure_history, recent_updates, regressions
 from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.feature import DOWNGRADE
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.patch import PatchRequest
@@ -41,7 +41,7 @@ class Guest:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.orders = Orders(monkeypatch, NOW)
-        self.agent = SimpleNamespace(id="pve1", team_id="team", hostname="pve1", version="", features=[DOWNGRADE])
+        self.agent = SimpleNamespace(id="pve1", team_id="team", hostname="pve1", version=__version__, dialect="guide")
         self.status = PatchStatus(*PLACE, "team")
         self.machine = Machine(
             agent=self.agent,
@@ -69,6 +69,7 @@ class Guest:
         monkeypatch.setattr(order_store, "last_of_kind", lambda *_: [])
         monkeypatch.setattr(offered_store, "first_seen", lambda *_: {"app": {"3": NOW}})
         monkeypatch.setattr(fixes, "reopened", lambda *_: [])
+        monkeypatch.setattr(steps, "require_search_steps", lambda *_: None)
         monkeypatch.setattr(order_service, "draft", self._draft)
 
     def change(self, **fields: Any) -> None:

@@ -22,7 +22,6 @@ from nanny_ops.cli.operator.patching import patch, patch_downgrade, patch_wait, 
 from nanny_ops.client import Client
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.errors import Conflict, SettingsError, ValidationFailed
-from nanny_ops.protocol.agents.feature import ANNOUNCED, CHECK_PROBES
 from nanny_ops.protocol.downgrade_run import SearchQuestion
 from tests.support.operator_client import sign_in_as, submit
 from tests.unit.control.downgrades.site import SOURCES, Node
@@ -247,13 +246,6 @@ def test_a_check_probe_without_a_plain_file_name_is_refused(admin: Workstation, 
     error = admin.type("--search", "--yes", "--probe", probe).exception
     assert isinstance(error, ValidationFailed | Conflict)
     assert "without the folder" in error.message
-
-
-def test_a_check_probe_is_refused_for_an_older_agent(admin: Workstation) -> None:
-    features = [name for name in ANNOUNCED if name != CHECK_PROBES]
-    admin.node.write(lambda tx: agent_store.change(tx, "a1", features=features))
-    error = admin.type("--search", "--yes", "--probe", "check:shop").exception
-    assert "cannot do this: probes of the kind check" in str(error)
 
 
 def page_of(node: Node) -> str:

@@ -179,7 +179,7 @@ def test_an_agent_that_would_install_updates_instead_does_not_get_the_lease(node
     node.monday()
     key = node.place("nginx").json()["id"]
     (record,) = node.advance()
-    node.write(lambda tx: agent_store.change(tx, "a1", features=[]))
+    node.write(lambda tx: agent_store.change(tx, "a1", version="0.9.0"))
     assert not node.begin(record).json()["proceed"]
     node.advance()
     assert node.http.get(f"/api/downgrades/{key}").json()["outcome"] == "refused"

@@ -97,13 +97,13 @@ def test_only_an_open_downgrade_of_the_same_guest_refuses_another(guest: Guest) 
         guest.prepare("app")
 
 
-def test_an_agent_without_the_feature_gets_neither_plan_nor_step_nor_offer(guest: Guest) -> None:
+def test_an_outdated_agent_gets_neither_plan_nor_step_nor_offer(guest: Guest) -> None:
     drafts = steps.Drafts(None, guest.machine, guest.prepare("app").spec, "", NOW)
     assert patch_downgrade.is_allowed(None, guest.agent, "100")
-    guest.agent.features = []
+    guest.agent.version = "0.9.0"
     assert not patch_downgrade.is_allowed(None, guest.agent, "100")
     for ask in (lambda: guest.prepare("vim"), lambda: drafts.downgrade([APP])):
-        with pytest.raises(Conflict, match="saves no packages"):
+        with pytest.raises(Conflict, match="is outdated"):
             ask()
 
 
@@ -198,16 +198,6 @@ def test_a_step_names_its_patches_expires_soon_and_discards_no_data_in_a_search(
     assert patch_downgrade.is_downgrade(order)
     assert not patch_downgrade.is_downgrade(guest.orders.add("patch"))
     assert not patch_downgrade.is_downgrade(replace(order, kind="reboot"))
-
-
-@pytest.mark.parametrize(("more", "added"), [([], []), (["added==3", "removed=1="], ["added=3"])])
-def test_exactly_the_same_versions_come_back_and_only_a_replacement_may_remove(
-    guest: Guest, more: list[str], added: list[str]
-) -> None:
-    drafts = steps.Drafts(None, guest.machine, guest.prepare(search=True).spec, "", NOW)
-    spec = drafts.reinstall([update("app=1=2", *more)]).request_as(PatchSpec)
-    assert (spec.only, spec.limit.versions, spec.protect) == (["app"], ["app=2", *added], "none")
-    assert (spec.dist_upgrade, spec.replace_packages) == (bool(more), bool(more))
 
 
 @pytest.mark.parametrize("check", [None, []])

@@ -5,8 +5,6 @@ import pytest
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents import policies
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED, HOST_VENDOR_DOWNGRADE
 from nanny_ops.protocol.agents.policy import PolicyReport
 from tests.unit.control.downgrades import site
 from tests.unit.control.downgrades.site import Node
@@ -35,15 +33,6 @@ def test_a_vendors_release_is_offered_with_the_option_and_without_a_snapshot(hos
     assert "a host has no snapshot" in listed["advice"]
     assert host.downgrade("nginx", allow_vendor=True)["outcome"] == "ok"
     assert host.has["nginx"] == 1
-
-
-def test_an_older_agent_is_not_offered_the_option_that_it_would_refuse(host: Node) -> None:
-    features = [name for name in ANNOUNCED if name != HOST_VENDOR_DOWNGRADE]
-    host.write(lambda tx: agent_store.change(tx, "a1", features=features))
-    listed = host.plan()
-    assert "--allow-vendor" not in str(listed)
-    assert "Update the agent" in listed["updates"][0]["refusal"]
-    assert host.place("nginx", allow_vendor=True).status_code == 409
 
 
 def test_the_list_says_how_to_allow_downgrades(host: Node) -> None:

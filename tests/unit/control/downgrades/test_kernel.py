@@ -10,13 +10,13 @@ import msgspec
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import kernel_pin
-from nanny_ops.protocol.agents.feature import ANNOUNCED, KERNEL_PIN
 from nanny_ops.protocol.agents.kernels import NodeKernels
 from nanny_ops.protocol.agents.metrics import SystemMetrics
 from nanny_ops.protocol.agents.policy import PolicyReport
@@ -32,12 +32,12 @@ PIN = KernelPin(kernel=OLD, instead_of=NEW, cause="downgrade", since="2026-03-02
 HOST = {"agent_id": "a1", "packages": ["kernel"]}
 
 
-def report(node: Node, kernels: NodeKernels | None, running: str = NEW, features: Any = ANNOUNCED) -> None:
+def report(node: Node, kernels: NodeKernels | None, running: str = NEW, version: str = __version__) -> None:
     """Send a metrics reading, as the agent does every 30 seconds."""
     node.now += timedelta(seconds=30)
     sizes = ["memory_total", "memory_used", "memory_free", "memory_available", "disk_total", "disk_used", "disk_free"]
     reading = dict.fromkeys([*sizes, "cpu_usage", "cpu_cores", "memory_usage", "disk_usage"], 1)
-    reading |= {"agent_id": "a1", "timestamp": stamp(node.now), "hostname": "pve1", "features": list(features)}
+    reading |= {"agent_id": "a1", "timestamp": stamp(node.now), "hostname": "pve1", "version": version}
     reading |= {"kernel_version": running, "kernels": kernels and asdict(kernels)}
     control, raw = node.http.app.state.control, msgspec.json.encode(reading)
     parsed = msgspec.json.decode(raw, type=SystemMetrics)
@@ -117,8 +117,8 @@ def test_another_version_than_the_running_one_changes_nothing(node: Node) -> Non
 
 
 def test_older_agent_and_policy_are_refused(node: Node) -> None:
-    report(node, None, features=[name for name in ANNOUNCED if name != KERNEL_PIN])
-    assert "too old to downgrade a kernel" in node.http.post("/api/downgrades", json=HOST).text
+    report(node, None, version="0.9.0")
+    assert "is outdated" in node.http.post("/api/downgrades", json=HOST).text
     report(node, NodeKernels(previous=OLD))
     node.write(lambda tx: policies.ingest(tx, HostAgent("a1", DEFAULT, "pve1"), PolicyReport(), node.now))
     refusal = node.http.post("/api/downgrades", json=HOST).text
@@ -149,12 +149,6 @@ def test_pin_is_shown_until_it_ends(admin: Admin, console: TestClient, cause: An
         assert "--reboot always" not in text
     report(node, NodeKernels(admin_pin=OLD), running=OLD)
     assert all("nanny-ops pinned" not in text for text in views())
-
-
-def test_pin_is_forgotten_if_the_agent_can_no_longer_report_it(node: Node) -> None:
-    report(node, NodeKernels(pin=PIN))
-    report(node, None, features=["patch"])
-    assert node.write(lambda tx: agent_store.find(tx, "a1")).kernel_pin is None
 
 
 @pytest.mark.parametrize(("boots", "state"), [(OLD, "done"), (NEW, "failed")])

@@ -93,8 +93,8 @@ def test_an_expired_update_the_policy_and_an_old_agent_refuse_it(node: Node) -> 
     policy = PolicyReport(file="policy.toml", downgrades=False)
     node.write(lambda tx: policies.ingest(tx, HostAgent("a1", DEFAULT, "a1"), policy, node.now))
     assert "downgrades = false" in node.plan("nginx")["refusal"]
-    node.write(lambda tx: agent_store.change(tx, "a1", features=[]))
-    assert "Update it for the next patch" in node.plan("nginx")["refusal"]
+    node.write(lambda tx: agent_store.change(tx, "a1", version="0.9.0"))
+    assert "is outdated" in node.plan("nginx")["refusal"]
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,6 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.downgrades.search import driver, failures, trials
 from nanny_ops.control.orders import lifecycle
@@ -18,7 +17,6 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.machine.trust.downgrade import STEP_MARK
-from nanny_ops.protocol.agents.feature import FEATURES, SEARCH_STEPS
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.console_site import Reporter
@@ -53,21 +51,14 @@ def answer(node: Node, key: str, step: int, result: str) -> int:
     return node.http.post(f"/api/downgrades/{key}/answer", json={"step": step, "result": result}).status_code
 
 
-def use_older_agent(node: Node) -> None:
-    node.needs = None
-    node.write(lambda tx: agent_store.change(tx, "a1", features=[one for one in FEATURES if one != SEARCH_STEPS]))
-
-
 def confirmed(node: Node) -> set[str]:
     place = node.write(lambda tx: order_store.last_of_kind(tx, "team-default", "downgrade", 1))[0].request["place"]
     known = node.write(lambda tx: failure_history.at(tx, tuple(place))).regressions
     return {package.source for one in known for package in one.confirmed}
 
 
-@pytest.mark.parametrize(("faulty", "is_older"), [("acl", False), ("nginx", False), ("openssl", True)])
-def test_only_the_faulty_update_stays_downgraded_and_held(node: Node, faulty: str, is_older: bool) -> None:
-    if is_older:
-        use_older_agent(node)
+@pytest.mark.parametrize("faulty", ["acl", "nginx", "openssl"])
+def test_only_the_faulty_update_stays_downgraded_and_held(node: Node, faulty: str) -> None:
     node.monday(faulty)
     run = node.downgrade(search=True)
     assert (run["outcome"], run["symptom"], run["faulty"]) == ("ok", "ended", [faulty]), run["reason"]

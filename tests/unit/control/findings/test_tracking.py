@@ -88,7 +88,9 @@ def test_nodes_whose_owners_have_not_chosen_their_scripts_share_one_finding(site
         return [item.detail for item in found if item.kind == "not_strict"]
 
     assert report(pve1=PolicyReport(own_scripts=[])) == [None], "the others have not reported yet"
-    site.database.write_now(lambda tx: tx.connection.execute(update(agents).filter_by(id="pve3").values(features=[])))
+    site.database.write_now(
+        lambda tx: tx.connection.execute(update(agents).filter_by(id="pve3").values(version="0.9.0"))
+    )
     assert report(pve2=PolicyReport()) == [
         "Whoever takes over the control plane can run code as root on pve2, pve3. Upgrade the agent first on pve3."
     ]

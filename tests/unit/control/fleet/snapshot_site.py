@@ -5,7 +5,6 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import snapshot
@@ -14,7 +13,6 @@ from nanny_ops.control.fleet.store.fact_store import Fact
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import snapshot_update
-from nanny_ops.protocol.agents.feature import PRUNE
 from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.pve.guest import Snapshot as Listed
 from nanny_ops.protocol.snapshot import SnapshotRow, description
@@ -30,8 +28,6 @@ class Site:
         """Build it."""
         batch_site.build(database, now)
         self.database, self.now, self.count = database, now, 0
-        for agent in ("a1", "a2"):
-            self.write(lambda tx, agent=agent: agent_store.change(tx, agent, features=[PRUNE]))
 
     def write(self, work: Any) -> Any:
         """Do something in a transaction."""

@@ -69,7 +69,6 @@ def test_resolved_or_intentional_conditions_are_not_agent_problems(fleet: TestCl
 
 
 def test_the_control_plane_refuses_changes_of_a_read_only_host(fleet: TestClient, now: datetime) -> None:
-    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", features=["reboot"]))
     report(fleet, now, [READ], read_only=["host"])
     for path, body in (("patches", {"mode": "apply"}), ("reboots", {})):
         assert "changes of the target host" in fleet.post(f"/api/{path}", json={"agent_id": "a1", **body}).text
@@ -127,7 +126,6 @@ def test_the_control_plane_refuses_a_rollback_that_the_policy_forbids(fleet: Tes
         database.read_now(lambda tx: rollback._require_allowed(tx, agent_store.find(tx, "a1"), 100, now))
 
     database = fleet.app.state.control.database
-    database.write_now(lambda tx: agent_store.change(tx, "a1", features=["rollback"]))
     report(fleet, now, [READ], operations=["patch"])
     require()
     report(fleet, now, [READ], operations=["patch"], ordered_rollbacks=False)

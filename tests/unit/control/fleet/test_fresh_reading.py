@@ -9,7 +9,6 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import fresh_reading, selection
-from nanny_ops.protocol.agents.feature import QUESTIONS
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.fleet.site import Site
@@ -22,8 +21,6 @@ def cluster(database: Database, now: datetime) -> Site:
     """Return two nodes whose agents answer questions; guest 101 runs on the second."""
     site = Site(database, now, ("pve1", "pve2"))
     site.add(101, "pve2")
-    for agent in site.agents.values():
-        database.write_now(lambda tx, key=agent.id: agent_store.change(tx, key, features=[QUESTIONS]))
     site.all_say()
     site.all_say()
     return site

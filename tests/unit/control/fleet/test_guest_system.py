@@ -50,7 +50,6 @@ def ordered(database: Database, now: datetime, *lines: Fact, system: str = "", *
     """Return the script that is chosen for the machine."""
     made = Agent(
         "agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", now,
-        features=["qemu"],
     )  # fmt: skip
     database.write_now(lambda tx: agent_store.add(tx, made))
     database.write_now(lambda tx: scripts.ship(tx, now))

@@ -14,7 +14,6 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import agent_decision, node_claim, proxmox, selection
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import QUESTIONS
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.pve.proxmox import LxcReport, NodeReport
 from nanny_ops.protocol.text.clock import TICK, stamp
@@ -33,7 +32,7 @@ class Node(Alone):
     def arrive(self, hostname: str = "pve1") -> None:
         self.now += timedelta(seconds=1)
         self.enrol_again()
-        self.database.write_now(lambda tx: agent_store.change(tx, NEW, hostname=hostname, features=[QUESTIONS]))
+        self.database.write_now(lambda tx: agent_store.change(tx, NEW, hostname=hostname))
 
     def hear(self, agent_id: str, after: float = 1, **fields: Any) -> None:
         self.now += timedelta(seconds=after)

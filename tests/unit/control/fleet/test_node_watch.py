@@ -10,7 +10,6 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import node_watch
 from nanny_ops.control.fleet.store import node_watch_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.unit.control.fleet.site import Site
 
 
@@ -26,7 +25,7 @@ class Watched(Site):
 
     def beat(self) -> None:
         for node in set(self.nodes) - self.dead - self.mute:
-            key, values = self.agents[node].id, {"last_seen": self.now, "features": list(ANNOUNCED)}
+            key, values = self.agents[node].id, {"last_seen": self.now}
             self.database.write_now(lambda tx, key=key, values=values: agent_store.change(tx, key, **values))
 
     def read(self, node: str) -> None:

@@ -156,13 +156,6 @@ def test_a_lease_adds_new_suspects_only_to_a_single_patch_whose_agent_takes_them
     assert excluded(replace(waiting, request=waiting.request | {"release_upgrade": {"to": "13"}})) == []
 
 
-def test_a_patch_begins_on_an_agent_that_knows_no_release_upgrade(site: Site) -> None:
-    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=["patch"]))
-    site.order("app")
-    site.run(1)
-    assert site.begun() == ["app"]
-
-
 def changed(order: StoredOrder, parent_id: str | None = None, **terms: Any) -> StoredOrder:
     return replace(order, parent_id=parent_id, request=order.request | terms)
 
@@ -190,21 +183,6 @@ def test_each_special_patch_that_follows_its_guest_needs_its_permission_on_the_n
     follow(order)
     with pytest.raises(Conflict, match="local policy"):
         follow(changed(order, **terms))
-
-
-@pytest.mark.parametrize("parent_id", [None, "rollout-1"])
-@pytest.mark.parametrize("terms", [DOWNGRADE, {"served_storages": ["pbs"]}])
-def test_an_agent_that_would_ignore_a_limit_of_its_order_gets_no_lease(
-    site: Site, terms: dict, parent_id: str | None
-) -> None:
-    order = changed(site.order("app"), parent_id, **terms)
-
-    def refusal() -> str:
-        return site.database.write_now(lambda tx: KIND.on_lease(tx, order, site.now, amends=True))[1]
-
-    assert not refusal()
-    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=["patch"]))
-    assert refusal()
 
 
 def test_a_new_hold_and_a_new_exclusion_bind_the_waiting_patch_of_a_rollout(site: Site) -> None:

@@ -165,7 +165,7 @@ def test_a_batch_patches_the_guest_of_the_control_plane_last(site: Site) -> None
 def test_a_waiting_release_upgrade_begins_only_on_an_agent_that_knows_it(site: Site, is_able: bool) -> None:
     site.by_release_upgrade()
     if not is_able:
-        site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=["patch"]))
+        site.database.write_now(lambda tx: agent_store.change(tx, "pve1", version="0.9.0"))
     site.run(1)
     assert bool(site.begun()) is is_able
 

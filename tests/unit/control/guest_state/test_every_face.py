@@ -20,7 +20,6 @@ from fastapi.testclient import TestClient
 from prometheus_client.parser import text_string_to_metric_families
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.assistant import registry, reporting, triage
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.run_state import RunState
@@ -28,7 +27,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.investigations.investigator import Turn
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.condition import WORDS
 from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.investigation import InvestigationRequest
@@ -137,7 +135,6 @@ def investigation(site: Site) -> str:
     """Take the turns of an agent on whose guest the commands find nothing."""
     machine = site.sim.machines["shop"]
     request = InvestigationRequest(agent_id=machine.node, vmid=machine.vmid, issue="the shop is down")
-    site.sim.database.write_now(lambda tx: agent_store.change(tx, machine.node, features=list(ANNOUNCED)))
     order, _ = site.sim.call(order_service.place, "investigation", request, "")
     investigator, agent = site.api.app.state.control.investigator, HostAgent(machine.node, TEAM, machine.node)
 

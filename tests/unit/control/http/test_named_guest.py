@@ -6,11 +6,9 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.http import named_guest
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.unit.control import batch_site
 
 ORDERS = {
@@ -22,7 +20,6 @@ ORDERS = {
 
 
 def test_an_order_goes_to_the_agent_on_the_node_of_its_guest(fleet: TestClient) -> None:
-    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a2", features=list(ANNOUNCED)))
     for route, body in ORDERS.items():
         for name in ({"guest": "web2"}, {"guest": 101}, {"guest": "guest-101"}, {"vmid": "lxc-101"}):
             placed = fleet.post(f"/api/{route}", json=body | name)

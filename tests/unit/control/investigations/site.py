@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
@@ -28,7 +27,6 @@ from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
-from nanny_ops.protocol.agents.feature import FEATURES
 from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.investigation import Investigation, InvestigationRequest
 from tests.fakes.model import machine_output
@@ -61,7 +59,6 @@ class Site:
         self.received: list[DiagnosticStep] = []
         self.write = database.write_now
         build(database, now)
-        self.write(lambda tx: agent_store.change(tx, AGENT.id, features=list(FEATURES)))
         self.configure()
 
     def configure(self, model: Model | None = None, **values: Any) -> None:

@@ -17,7 +17,6 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import backup_storage
 from nanny_ops.errors import Conflict, Forbidden, NotFound
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.investigation import ProposedAction
 from tests.fakes.model import machine_output
 from tests.support import released_requests
@@ -38,11 +37,6 @@ plan = [
   { do = "Gather facts.", action = "playbook", argument = "facts" },
 ]
 """
-#: What the agent of c9bab7e4 announces, the first that investigates guests.
-OLDEST_FEATURES = (
-    "patch", "investigation", "update", "reboot", "prune", "restart", "drain", "script-options", "protection", "hooks",
-    "probes", "dry-run-probes", "start-stopped", "qemu", "questions",
-)  # fmt: skip
 
 
 class ServedSite(Site):
@@ -93,11 +87,7 @@ async def test_a_confirmed_action_is_ordered_once(site: Site, operator: Person) 
     assert site.orders("restart")[0].request["unit"] == "app.service"
 
 
-@pytest.mark.parametrize("features", [ANNOUNCED, OLDEST_FEATURES], ids=["present agent", "oldest agent"])
-async def test_a_patch_that_the_released_client_approves_is_protected_and_checked(
-    served: ServedSite, features: tuple[str, ...]
-) -> None:
-    served.write(lambda tx: agent_store.change(tx, AGENT.id, features=list(features)))
+async def test_a_patch_that_the_released_client_approves_is_protected_and_checked(served: ServedSite) -> None:
     patch = await served.approve_patch(vmid=100)
     assert patch["protect"] == "prefer-snapshot"
     assert [probe["kind"] for probe in patch["probes"]] == ["services"]

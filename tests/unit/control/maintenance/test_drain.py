@@ -13,8 +13,8 @@ from tests.unit.control.maintenance.site import Nodes
 
 
 def test_an_older_agent_is_refused(nodes: Nodes) -> None:
-    nodes.database.write_now(lambda tx: agent_store.change(tx, "pve2", features=["reboot"]))
-    with pytest.raises(Conflict, match="pve2 cannot drain its node; update it"):
+    nodes.database.write_now(lambda tx: agent_store.change(tx, "pve2", version="0.9.0"))
+    with pytest.raises(Conflict, match="pve2 is outdated"):
         nodes.patch("pve1", "pve2")
 
 

@@ -10,8 +10,6 @@ from nanny_ops.control.maintenance.kind import KIND
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
 from nanny_ops.machine.drain import evacuation
-from nanny_ops.machine.drain.journal import Journal
-from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
 from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.text import phrases
 from tests.unit.control.batch_site import PERSON
@@ -255,18 +253,6 @@ def test_a_running_maintenance_hides_only_its_own_settings(site: Site, step: str
     assert "pve3 is in HA maintenance mode" in status
     assert "pve1 is in HA maintenance mode" not in status
     assert "has the flag noout" not in status
-
-
-def test_the_flag_that_an_older_agent_keeps_is_named(site: Site, ceph: Ceph, monkeypatch: pytest.MonkeyPatch) -> None:
-    admin, features = Admin(site), [name for name in ANNOUNCED if name != REBOOT_CHECK]
-    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=features))
-    monkeypatch.setattr(Journal, "settings", None)
-    site.report("main", body={"ceph": {"health": "HEALTH_OK"}})
-    site.machines["pve1"].service_changes = [SOCKET]
-    site.patch("pve1")
-    assert (site.after().state, ceph.flags) == ("halted", {"noout"})
-    for text in (admin.mails()[-1], admin.status()):
-        assert "'ceph osd unset noout'" in text
 
 
 @pytest.mark.usefixtures("ceph")

@@ -4,7 +4,6 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
 from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes
 
@@ -52,18 +51,13 @@ def test_maintenance_ignores_a_stopped_member_when_services_do_not_apply(
     assert nodes.after().outcome == "ok"
 
 
-@pytest.mark.parametrize(("guest", "cause"), [(TIED, "reboot would stop"), (CONTAINER | {"ha": True}, "would restart")])
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_two_members_that_would_go_down_together_block_the_plan(
-    nodes: Nodes, guest: dict[str, Any], cause: str
-) -> None:
-    make_service(nodes, guest, guest)
-    if guest.get("ha"):  # only an outdated agent leaves them to the HA manager
-        nodes.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=["drain", "reboot"]))
+def test_two_members_that_would_go_down_together_block_the_plan(nodes: Nodes) -> None:
+    make_service(nodes, TIED, TIED)
     nodes.patch("pve1", **ALLOWED)
     ended = nodes.after()
     assert (ended.outcome, nodes.changes()) == ("blocked", [])
-    assert f"{cause} both web1 and web2 of service-web" in ended.reason
+    assert "reboot would stop both web1 and web2 of service-web" in ended.reason
 
 
 @pytest.mark.parametrize("guest", [CONTAINER | {"ha": True}, TIED])

@@ -13,7 +13,6 @@ from nanny_ops.control.patching import reboot, reboot_overrun
 from nanny_ops.errors import Conflict, ProxmoxError
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.machine.drain import reboot_check
-from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
 from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.loss import UNKNOWN, Loss
 from nanny_ops.protocol.reboot import RebootRequest
@@ -143,22 +142,6 @@ def test_a_reboot_in_another_cluster_is_not_waited_for(site: Site) -> None:
     order(site)
     site.run(1)
     assert site.begun("reboot") == ["far1", "pve1"]
-
-
-@pytest.mark.parametrize(
-    ("is_old", "body", "force", "strict"),
-    [
-        (True, HAS_CEPH, False, True),
-        (True, HAS_CEPH, True, False),
-        (True, {}, False, False),
-        (False, HAS_CEPH, False, False),
-    ],
-)
-def test_an_older_agent_is_told_to_make_the_check_that_it_has(site: Site, is_old, body, force, strict) -> None:
-    features = [name for name in ANNOUNCED if not (is_old and name == REBOOT_CHECK)]
-    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=features))
-    site.report("main", body=body)
-    assert order(site, force=force).request.get("keep_quorum", False) is strict
 
 
 def dry_run(site: Site, *, force: bool = False) -> str:

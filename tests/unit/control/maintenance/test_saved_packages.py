@@ -4,10 +4,8 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.scripts import scripts
-from nanny_ops.protocol.agents.feature import ANNOUNCED, DOWNGRADE
 from nanny_ops.protocol.patch import ScriptUpload
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.probe import MAX_PROBES
@@ -45,13 +43,6 @@ def test_a_full_list_of_probes_stays_valid(nodes: Nodes) -> None:
     probes = [{"kind": "unit", "unit": f"unit-{number}"} for number in range(MAX_PROBES)]
     nodes.patch("pve1", policy={"mode": "apply", "probes": probes})
     assert len(options_of_patch(nodes).probes) == MAX_PROBES
-
-
-def test_an_agent_that_cannot_save_packages_gets_no_further_probe(nodes: Nodes) -> None:
-    features = [name for name in ANNOUNCED if name != DOWNGRADE]
-    nodes.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=features))
-    nodes.patch("pve1")
-    assert options_of_patch(nodes).probes == []
 
 
 def test_an_own_script_gets_no_further_probe(nodes: Nodes) -> None:

@@ -11,7 +11,6 @@ from nanny_ops.control.patching.reboot import KIND as REBOOTS
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.protocol import kernel_trial
-from nanny_ops.protocol.agents.feature import ANNOUNCED, KERNEL_TRIAL
 from nanny_ops.protocol.agents.kernels import NodeKernels
 from nanny_ops.protocol.kernel_trial import KernelPin, KernelTrial
 from nanny_ops.protocol.maintenance import MaintenanceAction, MaintenanceNode
@@ -57,11 +56,6 @@ def trials_ordered(nodes: Nodes) -> list[bool]:
     return [REBOOTS.to_record(job.order).kernel_trial for job in nodes.jobs if job.kind == "reboot"]
 
 
-def make_older(nodes: Nodes, name: str) -> None:
-    features = [feature for feature in ANNOUNCED if feature != KERNEL_TRIAL]
-    nodes.database.write_now(lambda tx: agent_store.change(tx, name, features=features))
-
-
 def test_without_the_option_no_trial_is_planned_or_ordered(nodes: Nodes) -> None:
     nodes.patch("pve1")
     assert nodes.after().nodes[0].notes == []
@@ -71,14 +65,13 @@ def test_without_the_option_no_trial_is_planned_or_ordered(nodes: Nodes) -> None
 
 def test_plan_says_for_each_node_whether_a_trial_is_possible(nodes: Nodes) -> None:
     nodes.cluster.trial_obstacles["pve2"] = "The node has no EFI system partition."
-    make_older(nodes, "pve3")
     nodes.patch("pve1", "pve2", "pve3", policy={"mode": "dry-run"}, kernel_trial=True)
     plan = nodes.after()
     assert plan.outcome == "ok"
     assert [node.notes for node in plan.nodes] == [
         [trial.POSSIBLE],
         [f"{trial.IMPOSSIBLE} The node has no EFI system partition."],
-        [f"{trial.IMPOSSIBLE} {trial.OLD_AGENT}"],
+        [trial.POSSIBLE],
     ]
 
 
@@ -87,12 +80,11 @@ def test_trial_without_reboots_is_refused(nodes: Nodes) -> None:
         nodes.patch("pve1", policy={"mode": "dry-run"}, kernel_trial=True, reboot="never")
 
 
-def test_confirmed_kernel_lets_the_next_node_follow_and_an_older_agent_gets_no_trial(nodes: Nodes) -> None:
-    make_older(nodes, "pve2")
+def test_confirmed_kernel_lets_the_next_node_follow(nodes: Nodes) -> None:
     start(nodes, CONFIRMED)
     nodes.later(200, lambda tx: agent_store.change(tx, "pve1", kernel_version=NEW))
     ended = nodes.after()
-    assert (ended.outcome, trials_ordered(nodes)) == ("ok", [True, False])
+    assert (ended.outcome, trials_ordered(nodes)) == ("ok", [True, True])
     assert (ended.nodes[0].trial, ended.nodes[0].notes) == (CONFIRMED, [f"The kernel {NEW} passed its trial boot."])
 
 
@@ -106,7 +98,7 @@ def test_reboot_without_a_trial_says_why(nodes: Nodes) -> None:
 
 
 def test_result_and_report_name_each_node_that_was_rebooted_without_a_trial(nodes: Nodes) -> None:
-    make_older(nodes, "pve2")
+    nodes.machines["pve2"].trial = replace(CONFIRMED, state="not_possible", note="It has no ESP.")
     nodes.machines["pve1"].trial = replace(CONFIRMED, state="not_possible", note="A kernel is pinned.")
     nodes.machines["pve3"].trial = replace(CONFIRMED, note="A pin could not be removed.")
     nodes.patch("pve1", "pve2", "pve3", kernel_trial=True)
@@ -115,7 +107,7 @@ def test_result_and_report_name_each_node_that_was_rebooted_without_a_trial(node
     assert ended.outcome == "ok"
     for text in (ended.reason, str(report_of(nodes).summary)):
         assert "The node pve1 was rebooted without a trial boot. A kernel is pinned." in text
-        assert f"The node pve2 was rebooted without a trial boot. {trial.OLD_AGENT}" in text
+        assert "The node pve2 was rebooted without a trial boot. It has no ESP." in text
         assert "pve3 was rebooted without" not in text
 
 

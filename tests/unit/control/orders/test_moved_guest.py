@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from nanny_ops import __version__
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.downgrades.machine import Machine
@@ -16,7 +17,6 @@ from nanny_ops.control.orders.store import breaker_store, order_store
 from nanny_ops.control.patching import result
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.investigation import InvestigationRequest
 from nanny_ops.protocol.operation import Ack
@@ -82,8 +82,8 @@ class Cluster(Site):
         self.write(relocation.sweep, self.now)
         return self.write(order_store.find, order_id)
 
-    def lacks(self, feature):
-        self.write(agent_store.change, "agent-pve2", features=[one for one in ANNOUNCED if one != feature])
+    def runs(self, version):
+        self.write(agent_store.change, "agent-pve2", version=version)
 
     def allows(self, **policy):
         self.write(policies.ingest, self.agents["pve2"], PolicyReport(file="policy.toml", **policy), self.now)
@@ -99,7 +99,6 @@ def cluster(database, now):
     made.add(100, "pve1", extra={"net0": "name=eth0,hwaddr=BC:24:11:00:00:01"})
     made.add(200, "pve1", kind="qemu")
     for agent in made.agents.values():
-        made.write(agent_store.change, agent.id, features=list(ANNOUNCED))
     made.all_say()
     return made
 
@@ -124,13 +123,13 @@ def test_every_order_begins_on_the_new_node_only(cluster, feature):
     assert cluster.write(breaker_store.get, "agent-pve1") is None
 
 
-def test_no_order_goes_to_an_agent_that_cannot_do_it(cluster):
+def test_no_order_goes_to_an_agent_that_is_outdated(cluster):
+    cluster.runs("0.9.0")
     cluster.migrate()
     for feature in ORDERS:
-        cluster.lacks(feature)
         order = cluster.order(cluster.place(feature))
         assert (order.agent_id, order.outcome) == ("agent-pve1", "refused"), feature
-        assert "update" in order.reason.lower() or "Start the task again." in order.reason
+        assert "is outdated" in order.reason
 
 
 def test_no_order_goes_to_a_node_that_forbids_it(cluster):
@@ -161,10 +160,10 @@ def test_a_strict_node_runs_its_own_copy_of_the_script(cluster):
 
 
 @pytest.mark.parametrize(
-    ("lacking", "patience"), [("", relocation.PATIENCE), ("questions", fresh_reading.POLLED_WITHIN)]
+    ("version", "patience"), [(__version__, relocation.PATIENCE), ("0.9.0", fresh_reading.POLLED_WITHIN)]
 )
-def test_the_word_of_one_agent_moves_nothing_and_its_wait_ends(cluster, lacking, patience):
-    cluster.lacks(lacking)
+def test_the_word_of_one_agent_moves_nothing_and_its_wait_ends(cluster, version, patience):
+    cluster.runs(version)
     key = cluster.place()
     for pause in (patience - timedelta(seconds=1), timedelta(seconds=1)):
         assert cluster.begin(key, sees="pve2").wait

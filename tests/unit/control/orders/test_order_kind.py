@@ -1,6 +1,5 @@
 """An operation's wire record carries every field of the guide, with its type."""
 
-from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, cast
 
@@ -13,7 +12,6 @@ from nanny_ops.control.orders.order_kind import OrderKind
 from nanny_ops.control.orders.order_kind import record_of as record
 from nanny_ops.control.orders.store.order_store import ID_PREFIXES, StoredOrder
 from nanny_ops.control.scripts import scripts
-from nanny_ops.errors import Conflict
 from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResult
 from nanny_ops.protocol.patch import ScriptUpload
 from tests.unit.control import batch_site
@@ -90,10 +88,7 @@ def test_by_default_an_agent_runs_a_script_of_the_team(database: Database, now: 
     script, _ = database.write_now(lambda tx: scripts.add(tx, person, upload, now))
     request = OrderRequest(agent_id="a1", vmid=100, script_id=script.id, args=["hello"])
     [agent] = database.read_now(lambda tx: agent_store.get_many(tx, ["a1"])).values()
-    with pytest.raises(Conflict, match="does not support"):
-        database.read_now(lambda tx: kind.draft(tx, person, agent, request, now))
-    able = replace(agent, features=["patch"])
-    draft = database.read_now(lambda tx: kind.draft(tx, person, able, request, now))
+    draft = database.read_now(lambda tx: kind.draft(tx, person, agent, request, now))
     assert (draft.target, draft.script_id) == ("lxc:100", script.id)
     assert draft.spec == {"args": ["hello"], "timeout_seconds": 600}
     placed = operation("patch", draft.spec, target=draft.target, vmid=draft.vmid, script_id=draft.script_id)

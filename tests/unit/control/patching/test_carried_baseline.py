@@ -18,7 +18,6 @@ from nanny_ops.control.orders import leases, lifecycle, order_service, relocatio
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import carried_baseline, result
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED, WATCH
 from nanny_ops.protocol.before_patch import MAX_BASELINE, BeforePatch
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest, ResultMetadata
@@ -33,8 +32,6 @@ WATCHED = PatchReport(watch=Watch(result="healthy"), protection=Protection(kind=
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
     batch_site.build(database, now)
-    for agent_id in ("a1", "a2"):
-        change_agent(database, agent_id, features=list(ANNOUNCED))
     return database
 
 
@@ -111,10 +108,8 @@ def test_a_check_learns_that_an_order_has_rolled_back(site: Database, now: datet
     assert begin(site, now, check_of(site, now, patch)).is_rolled_back
 
 
-@pytest.mark.parametrize(
-    ("differs", "can"), [({}, True), ({"features": [WATCH]}, False), ({"cluster_pk": None}, False)]
-)
-def test_another_agent_can_check_with_the_feature_and_in_the_same_cluster(
+@pytest.mark.parametrize(("differs", "can"), [({}, True), ({"version": "0.9.0"}, False), ({"cluster_pk": None}, False)])
+def test_another_agent_can_check_if_it_is_current_and_in_the_same_cluster(
     site: Database, now: datetime, differs: dict[str, Any], can: bool
 ) -> None:
     change_agent(site, "a2", hostname="pve2", **differs)

@@ -11,7 +11,6 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables import core as core_tables
 from nanny_ops.control.db.tables import proxmox as proxmox_tables
 from nanny_ops.control.fleet import usage
 from nanny_ops.control.fleet.store import inventory_store, storage_store
@@ -22,7 +21,6 @@ from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED, BACKUP_FALLBACK, WAY_BACK_CHECK
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
 from nanny_ops.protocol.patch_batch import BatchRequest
 from nanny_ops.protocol.pve.inventory import GuestUsage, InventoryReport, NodeUsage
@@ -202,13 +200,6 @@ def test_the_plan_names_the_command_for_bind_snapshots_where_that_helps(
     assert (target.protection, "'nanny-agent allow bind-snapshots'" in target.warning) == (protection, names_command)
 
 
-def test_an_older_agent_makes_no_backup_instead(node: ScheduledFleet) -> None:
-    node.report("web1", body=BOUND)
-    older = update(core_tables.agents).values(features=[name for name in ANNOUNCED if name != BACKUP_FALLBACK])
-    node.database.write_now(lambda tx: tx.connection.execute(older))
-    assert "makes no backup instead" in planned(node, policy=INSTEAD).protection_gap
-
-
 def test_agent_is_requeried_only_for_problems_fixable_on_the_node(node: ScheduledFleet) -> None:
     node.add(policy=PREFER)
     node.report("web1", body=BOUND)
@@ -278,16 +269,6 @@ def test_the_forecast_knows_the_metadata_of_a_thin_pool(node: ScheduledFleet, us
     target = planned(node, policy=PREFER)
     assert target.protection == protection
     assert ("lvextend --poolmetadatasize" in target.protection_gap) == (protection == "none")
-
-
-def test_an_older_agent_is_not_said_to_refuse_a_frozen_guest(node: ScheduledFleet) -> None:
-    node.report("web1", body=ROOT | {"ha_state": "freeze"})
-    older = update(core_tables.agents).values(features=[name for name in ANNOUNCED if name != WAY_BACK_CHECK])
-    node.database.write_now(lambda tx: tx.connection.execute(older))
-    target = planned(node, policy=PREFER)
-    assert target.protection == "snapshot"
-    assert "freeze" in target.warning
-    assert NOT_PATCHED not in target.warning
 
 
 def test_the_forecast_warns_of_a_tool_whose_zfs_snapshots_would_prevent_the_rollback(node: ScheduledFleet) -> None:

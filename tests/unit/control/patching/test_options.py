@@ -2,7 +2,6 @@
 
 from dataclasses import asdict, replace
 from datetime import datetime
-from typing import Any
 
 import msgspec
 import pytest
@@ -13,13 +12,11 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching import options
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.agents.feature import FEATURES
 from nanny_ops.protocol.patch_order import Hook, PatchOptions
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.text.clock import EPOCH
 
 OLD = Agent("agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", EPOCH)
-ABLE = replace(OLD, features=sorted(FEATURES))
 
 
 @pytest.mark.parametrize(
@@ -56,26 +53,6 @@ def test_hook_must_name_an_existing_script(database: Database, now: datetime) ->
         else:
             with pytest.raises(NotFound):
                 database.read_now(lambda tx, asked=asked: options.check(tx, asked, "lxc:100", team_store.DEFAULT))
-
-
-@pytest.mark.parametrize(
-    ("asked", "target", "feature"),
-    [
-        ({"dist_upgrade": True}, "host", "script-options"),
-        ({"protect": "prefer-snapshot"}, "lxc:100", "protection"),
-        ({"hooks": [Hook(stage="pre", script_id="x")]}, "host", "hooks"),
-        ({"bake_seconds": 5}, "host", "probes"),
-        ({"rehearse": True}, "lxc:100", "rehearsal"),
-        ({"start_stopped": True}, "lxc:100", "start-stopped"),
-        ({}, "qemu:100", "qemu"),
-    ],
-)
-def test_option_is_rejected_if_the_agent_lacks_the_feature(asked: dict[str, Any], target: str, feature: str) -> None:
-    options.require_support(OLD, PatchOptions(), "lxc:100")
-    options.require_support(ABLE, PatchOptions(**asked), target)
-    with pytest.raises(Conflict, match="cannot do this") as wrong:
-        options.require_support(OLD, PatchOptions(**asked), target)
-    assert wrong.value.details["features"] == [feature]
 
 
 def test_agent_that_has_never_reported_is_not_called_outdated() -> None:

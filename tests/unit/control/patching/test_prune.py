@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.agents import policies
@@ -19,7 +20,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.patching import prune
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch_report import PatchReport
@@ -114,7 +114,7 @@ def test_prune_gives_a_reason_for_each_spared_snapshot(site: Site) -> None:
     site.write(lambda tx: tx.connection.execute(policy_store.agent_policies.insert().values(**row)))
     assert {one.why for one in order(site, guest_id="guest-100").spared} == {"foreign", "refused"}
     for why, change in (
-        ("cannot", lambda tx: agent_store.change(tx, "a1", features=[])),
+        ("cannot", lambda tx: agent_store.change(tx, "a1", version="0.9.0")),
         ("no_agent", lambda tx: agent_store.change(tx, "a1", status="revoked")),
         ("unknown", lambda tx: inventory_store.mark_guests(tx, ["guest-100"], unknown_since=from_micros(5))),
     ):
@@ -217,8 +217,9 @@ def test_our_backup_expires_like_a_snapshot_once_its_agent_can_remove_it(databas
     site, volume = Site(database, now), "local:backup/vzdump-lxc-100-2026_01_01-02_00_00.tar.zst"
     site.patch(100, told=site.report(kind="backup", name=volume, storage="local"))
     site.wait(hours=73)
+    site.write(lambda tx: agent_store.change(tx, "a1", version="0.9.0"))
     assert site.write(lambda tx: prune.sweep(tx, site.now)) == []
-    site.write(lambda tx: agent_store.change(tx, "a1", features=[PRUNE, PRUNE_BACKUPS]))
+    site.write(lambda tx: agent_store.change(tx, "a1", version=__version__))
     site.wait(days=2)
     [placed] = site.write(lambda tx: prune.sweep(tx, site.now))
     [doomed] = prune.KIND.to_record(placed).snapshots
@@ -367,7 +368,6 @@ def test_the_sweep_keeps_the_snapshot_of_an_unreported_guest_and_goes_on(bare: S
 @pytest.mark.safeguard
 @pytest.mark.parametrize("protection", [{}, {"kind": "backup", "name": "local:backup/1"}], ids=["snapshot", "backup"])
 def test_a_way_back_stays_while_its_ended_patch_still_holds_the_guest(bare: Site, protection: dict) -> None:
-    bare.write(lambda tx: agent_store.change(tx, "a1", features=[PRUNE, PRUNE_BACKUPS]))
     patch = bare.patch(told=bare.report(**protection))
     bare.wait(hours=73)
     bare.write(lambda tx: order_store.change(tx, patch, held_until=bare.now + timedelta(hours=1)))
@@ -378,7 +378,6 @@ def test_a_way_back_stays_while_its_ended_patch_still_holds_the_guest(bare: Site
 
 @pytest.mark.safeguard
 def test_a_request_to_remove_snapshots_removes_no_backup(bare: Site) -> None:
-    bare.write(lambda tx: agent_store.change(tx, "a1", features=[PRUNE, PRUNE_BACKUPS]))
     bare.patch(told=bare.report(kind="backup", name="local:backup/1"))
     bare.patch(told=bare.report(name="nanny-2"))
     assert going(order(bare, keep=0)) == {"lxc:100": ["nanny-2"]}
@@ -401,14 +400,3 @@ def test_a_removal_obeys_the_policy_for_its_guest_on_the_node_that_has_it_now(ba
     rules = PolicyReport(file="/policy.toml", read_only=["100"])
     bare.write(lambda tx: policies.ingest(tx, A1, rules, bare.now))
     assert [(one.target, one.agent_id) for one in order(bare, keep=0).orders] == [("lxc:101", "a2")]
-
-
-@pytest.mark.safeguard
-def test_a_removal_with_a_backup_does_not_follow_its_guest_to_an_agent_that_removes_only_snapshots(bare: Site) -> None:
-    bare.write(lambda tx: agent_store.change(tx, "a1", features=[PRUNE, PRUNE_BACKUPS]))
-    bare.patch(told=bare.report(kind="backup", name="local:backup/1"))
-    bare.patch()
-    bare.wait(hours=73)
-    (placed,) = bare.write(lambda tx: prune.sweep(tx, bare.now))
-    with pytest.raises(Conflict, match="cannot remove backups"):
-        bare.write(lambda tx: prune.KIND.for_agent(tx, placed, agent_store.find(tx, "a2"), bare.now))

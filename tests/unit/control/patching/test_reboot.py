@@ -24,7 +24,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import reboot
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound, TargetBusy, ValidationFailed
 from nanny_ops.protocol.agents.dialect import NANNYAGENT
-from nanny_ops.protocol.agents.feature import REBOOT
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.pve.inventory import GuestUsage, NodeUsage
 from nanny_ops.protocol.reboot import RebootRequest, RebootResult
@@ -86,7 +85,6 @@ def plane(tmp_path: Path, now: datetime) -> Iterator[Plane]:
             who.id, who.team_id, who.hostname, "debian", "debian", "1", "", "6", "linux", [], "active", EPOCH
         )
         database.write_now(lambda tx, row=row, who=who: agent_store.add(tx, replace(row, dialect=who.dialect)))
-    database.write_now(lambda tx: agent_store.change(tx, NEW.id, features=[REBOOT]))
     yield Plane(database, now)
     database.close()
 
@@ -230,8 +228,8 @@ def test_reboot_order_checks_role_agent_support_and_input(plane: Plane) -> None:
         plane.place(VIEWER)
     with pytest.raises(NotFound):
         plane.place(agent=replace(AGENT, id="agent-none"))
-    plane.database.write_now(lambda tx: agent_store.change(tx, NEW.id, features=[]))
-    with pytest.raises(Conflict, match="does not support reboots"):
+    plane.database.write_now(lambda tx: agent_store.change(tx, NEW.id, version="0.9.0"))
+    with pytest.raises(Conflict, match="is outdated"):
         plane.place(agent=NEW)
     for wrong in ({"vmid": "qemu/100"}, {"vmid": 100, "lxc_id": "lxc-101"}, {"expires_at": "2001-01-01T00:00:00Z"}):
         with pytest.raises(ValidationFailed):

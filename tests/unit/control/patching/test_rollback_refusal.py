@@ -18,7 +18,6 @@ from nanny_ops.control.patching import prune, rollback
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict
 from nanny_ops.machine.trust.policy import Policy, report
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.prune import PruneRequest
 from nanny_ops.protocol.rollback import RollbackRequest
@@ -32,7 +31,6 @@ pytestmark = pytest.mark.safeguard
 def site(database: Database, now: datetime) -> Site:
     """Return guest 100 with the snapshot nanny-1 of an ended patch."""
     made = Site(database, now)
-    made.write(lambda tx: [agent_store.change(tx, agent, features=list(ANNOUNCED)) for agent in ("a1", "a2")])
     made.patch(100)
     made.wait(hours=1)
     return made

@@ -18,7 +18,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import scheduled_scan
 from nanny_ops.control.patching.store import scan_store
 from nanny_ops.protocol.agents.dialect import API_V1
-from nanny_ops.protocol.agents.feature import JOIN
 from nanny_ops.protocol.operation import Status
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -89,7 +88,7 @@ def test_nothing_is_ordered_in_the_first_minutes_and_one_target_of_an_agent_at_a
 
 
 def test_the_first_checks_of_a_new_agent_follow_each_other_at_once(site: Site) -> None:
-    site.database.write_now(lambda tx: agent_store.change(tx, "a1", features=[JOIN], last_seen=site.now))
+    site.database.write_now(lambda tx: agent_store.change(tx, "a1", last_seen=site.now))
 
     def place(tx: Tx) -> list[StoredOrder]:
         assert scheduled_scan.find_due(tx, DAY, site.now) == []

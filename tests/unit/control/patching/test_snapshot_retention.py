@@ -90,8 +90,7 @@ def test_a_postponed_expiry_counts_only_where_a_prune_can_follow(fleet: TestClie
     finish(fleet, place(fleet, snapshot_max_age_hours=96), "nanny-1")
     change(fleet, "nanny-1", made_at=now, expires_at=now + timedelta(days=10))
     assert limits(fleet) == (ANY_COUNT, 240)
-    features = [name for name in write(fleet, lambda tx: agent_store.find(tx, "a1")).features if name != "prune"]
-    write(fleet, lambda tx: agent_store.change(tx, "a1", features=features))
+    write(fleet, lambda tx: agent_store.change(tx, "a1", version="0.9.0"))
     assert limits(fleet) == (ANY_COUNT, 96)
 
 

@@ -29,7 +29,6 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import Conflict, NotFound
-from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRequest
@@ -185,10 +184,10 @@ def test_a_waiting_removal_keeps_the_pins_of_a_later_failure(sim: PackagedFleet)
     assert (sim.begun("unpin"), sim.guests["shop"].pins) == (["shop"], BOTH)
 
 
-@pytest.mark.parametrize("obstacle", ["too old", "not running", "does not allow the mode apply"])
+@pytest.mark.parametrize("obstacle", ["is outdated", "not running", "does not allow the mode apply"])
 def test_guest_exclude_says_why_pins_stay_and_how_to_remove_them(failed: PackagedFleet, obstacle: str) -> None:
-    if obstacle == "too old":
-        failed.use_agents_without(UNPIN)
+    if obstacle == "is outdated":
+        failed.use_outdated_agents()
     elif obstacle == "not running":
         failed.report("shop", status="stopped")
     else:
@@ -275,7 +274,7 @@ def test_a_combined_message_names_a_pinned_security_update(sim: PackagedFleet, k
 
 
 def test_each_run_report_names_a_pinned_security_update_of_an_excluded_guest(failed: PackagedFleet) -> None:
-    failed.use_agents_without(UNPIN)
+    failed.use_outdated_agents()
     said("guest exclude shop")
     failed.schedule()
     for _ in range(2):

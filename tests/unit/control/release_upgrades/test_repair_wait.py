@@ -7,7 +7,6 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.patching import patch_view
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
@@ -17,7 +16,6 @@ from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders import leases
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.protocol.agents.feature import ANNOUNCED, REPAIR_WAIT
 from nanny_ops.protocol.release_upgrade import REPAIRS
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.support.operator_client import sign_in_as
@@ -172,16 +170,6 @@ def test_a_wait_needs_a_rollback_and_an_end(fleet: TestClient, fields: dict[str,
     answer = fleet.post("/api/release-upgrades", json=WEB1 | FOUR_HOURS | fields)
     assert answer.status_code == 422
     assert "wait_for_repair_seconds" in answer.text
-
-
-def test_an_older_agent_gets_no_upgrade_that_shall_wait(fleet: TestClient) -> None:
-    order_id = place(fleet, **FOUR_HOURS)
-    change(fleet, lambda tx: agent_store.change(tx, "a1", features=list(set(ANNOUNCED) - {REPAIR_WAIT})))
-    assert not fleet.post(f"/api/operations/{order_id}/ack", json={"state": "running", "claim": "c"}).json()["proceed"]
-    answer = fleet.post("/api/release-upgrades", json=WEB1 | FOUR_HOURS)
-    assert answer.status_code == 409
-    assert "cannot wait for a repair" in answer.text
-    assert place(fleet)
 
 
 @pytest.mark.parametrize(

@@ -92,7 +92,7 @@ def test_the_rules_for_patches_apply_only_to_its_hooks(
 
 def test_an_agent_that_would_run_a_plain_patch_instead_may_not_begin_it(fleet: TestClient) -> None:
     order_id = place(fleet)
-    change(fleet, lambda tx: agent_store.change(tx, "a1", features=["patch", "protection"]))
+    change(fleet, lambda tx: agent_store.change(tx, "a1", version="0.9.0"))
     assert not fleet.post(f"/api/operations/{order_id}/ack", json={"state": "running", "claim": "c"}).json()["proceed"]
     assert fleet.get(f"/api/patches/{order_id}").json()["outcome"] == "refused"
 

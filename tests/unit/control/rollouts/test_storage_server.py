@@ -5,23 +5,19 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from sqlalchemy import update
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.dependencies import node_storage, storage_server
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.rules import Rule
-from nanny_ops.control.patching import reboot, served_storages
+from nanny_ops.control.patching import reboot
 from nanny_ops.control.patching.kind import KIND
-from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.release_upgrades import upgrade
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.agents.feature import ANNOUNCED, SERVED_STORAGES
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.patch_report import Protection
@@ -187,19 +183,12 @@ def test_it_is_never_backed_up_into_itself(sim: SimulatedFleet, wanted: str, oth
     assert chosen == {"db": other, "mail": "pbs"}
 
 
-@pytest.mark.parametrize(("is_older", "expected"), [(True, ("never", 0)), (False, ("auto", 24))])
-def test_an_older_agent_gets_terms_that_it_knows(sim: SimulatedFleet, is_older: bool, expected: tuple) -> None:
+def test_the_task_names_the_storages_that_its_guest_serves(sim: SimulatedFleet) -> None:
     serve(sim, PBS)
-    older = [name for name in ANNOUNCED if name != SERVED_STORAGES]
-    if is_older:
-        sim.database.write_now(lambda tx: tx.connection.execute(update(agents), {"features": older}))
-    assert ("does not wait" in plan(sim, **DB).rings[0].targets[0].warning) == is_older
     sim.start(**DB)
     sim.run()
     sent = KIND.to_record(sim.jobs[0].order)
-    assert (sent.served_storages, sent.rollback, sent.backup_max_age_hours) == (["pbs"], *expected)
-    moved_to = replace(sim.database.read_now(lambda tx: agent_store.find(tx, "pve1")), features=older)
-    assert bool(served_storages.refusal_by(moved_to, sim.jobs[0].order.request_as(PatchSpec))) != is_older
+    assert (sent.served_storages, sent.rollback, sent.backup_max_age_hours) == (["pbs"], "auto", 24)
 
 
 def test_it_is_no_canary_and_an_unresolved_name_is_told(sim: SimulatedFleet) -> None:

@@ -3,12 +3,9 @@
 from dataclasses import asdict
 
 import pytest
-from sqlalchemy import update
 
-from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.patching.kind import KIND
-from nanny_ops.protocol.agents.feature import ANNOUNCED, SERVED_STORAGES
 from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.pve.node import RemoteStorage
 from tests.fakes.simulated_fleet import SimulatedFleet
@@ -61,11 +58,4 @@ def test_a_storage_is_a_backup_target_once_any_node_has_read_it(sim: SimulatedFl
 
 def test_a_storage_without_a_server_is_a_backup_target_at_once(sim: SimulatedFleet) -> None:
     add_storages(sim, "dir")
-    assert backup_target(sim) == ("nasbak", False)
-
-
-def test_an_agent_that_never_reads_servers_keeps_its_backup_storage(sim: SimulatedFleet) -> None:
-    add_storages(sim)
-    older = [name for name in ANNOUNCED if name != SERVED_STORAGES]
-    sim.database.write_now(lambda tx: tx.connection.execute(update(agents), {"features": older}))
     assert backup_target(sim) == ("nasbak", False)

@@ -196,13 +196,13 @@ def test_a_version_waits_for_its_minimum_age(site: Site) -> None:
 @pytest.mark.safeguard
 def test_the_plan_names_an_agent_that_cannot_do_it(site: Site) -> None:
     def downgrade(tx: Tx) -> None:
-        agent_store.change(tx, "pve2", features=["patch"])
+        agent_store.change(tx, "pve2", dialect="nannyagent")
 
     site.sim.database.write_now(downgrade)
     warnings = site.plan(**TESTED, policy={"mode": "apply", "restart_services": True}).warnings(brief=True)
     ((text, names),) = warnings.items()
     assert names == ["web1", "mail"]
-    assert all(f"The older agent on pve2 cannot {what}" in text for what in ("restart services", "choose versions"))
+    assert all(f"NannyAgent on pve2 cannot {what}" in text for what in ("restart services", "choose versions"))
     key = site.sim.start(**TESTED, policy={"mode": "apply", "restart_services": True})
     site.sim.run()
     sent = {job.machine.name: job.order.request.keys() for job in site.sim.jobs if job.kind == "apply"}

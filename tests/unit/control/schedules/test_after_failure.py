@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching.failure import hold_proposal
@@ -15,7 +14,6 @@ from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.schedules import hold_list, schedule_service
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import view as schedule_view
-from nanny_ops.protocol.agents.feature import ANNOUNCED, RESTART_SERVICES, VERSIONS, WATCH
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
 from tests.support import careful
@@ -260,24 +258,6 @@ def test_a_stored_schedule_waits_until_it_is_told_to_continue(fleet: PackagedFle
     fleet.call(schedule_service.change, "web", changed)
     fleet.night()
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)
-
-
-def test_the_preview_promises_only_what_the_agents_can_do(fleet: PackagedFleet) -> None:
-    def announce(node: str, features: set[str]) -> None:
-        fleet.database.write_now(lambda tx: agent_store.change(tx, node, features=sorted(features)))
-
-    promises = ("the versions that the canary got", "restarted where that is safe", "is repeated after a reboot")
-    newer = {RESTART_SERVICES, VERSIONS, WATCH}
-    for node in ("pve1", "pve2"):
-        announce(node, {*ANNOUNCED, *newer})
-    fleet.schedule()
-    fleet.check()
-    assert all(f"{promise}." in described(fleet) for promise in promises)
-    announce("pve2", set(ANNOUNCED) - newer)
-    assert all(f"{promise}; not on wiki and db." in described(fleet) for promise in promises)
-    announce("pve1", set(ANNOUNCED) - newer)
-    assert not any(promise in described(fleet) for promise in promises)
-    assert "nothing is rolled back after a reboot" in described(fleet)
 
 
 @pytest.mark.safeguard

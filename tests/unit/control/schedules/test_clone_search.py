@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
-from sqlalchemy import select, update
+from sqlalchemy import select
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables import core as core_tables
@@ -17,7 +17,6 @@ from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.schedules import hold_list
-from nanny_ops.protocol.agents.feature import ANNOUNCED, CLONE_ONLY
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import ServiceChange, Watch
 from nanny_ops.protocol.rollout import RolloutAction
@@ -209,16 +208,13 @@ def test_without_a_clone_that_fails_alike_the_next_night_holds_the_suspect_back(
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize("obstacle", ["vm", "older agent", "policy", "wait"])
+@pytest.mark.parametrize("obstacle", ["vm", "policy", "wait"])
 def test_no_try_is_sent_where_it_is_not_possible_or_not_allowed(
     database: Database, now: datetime, obstacle: str
 ) -> None:
     fleet = broken_by_shop(database, now)
     if obstacle == "vm":
         fleet.report("shop", kind="qemu")
-    elif obstacle == "older agent":
-        older = update(core_tables.agents).values(features=[name for name in ANNOUNCED if name != CLONE_ONLY])
-        database.write_now(lambda tx: tx.connection.execute(older))
     elif obstacle == "policy":
         fleet.allow_rehearsals(is_allowed=False)
     rollout = start(fleet, **({"after_failure": "wait"} if obstacle == "wait" else {}))

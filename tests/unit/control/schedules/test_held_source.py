@@ -10,15 +10,16 @@ from fastapi.testclient import TestClient
 from sqlalchemy import delete
 from typer.testing import CliRunner
 
+from nanny_ops import __version__
 from nanny_ops.cli.operator.fleet import status, updates
 from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.patching import hold, order, patch, patch_now, patch_view
 from nanny_ops.cli.operator.rollouts import rollout
 from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.agents.feature import UNPIN
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.operator_client import click, submit
 
@@ -154,17 +155,18 @@ def test_the_page_of_the_guest_says_what_was_restored_and_skipped(fleet: TestCli
 
 
 def test_with_an_older_agent_a_released_version_is_named_as_pinned_until_the_advised_patch(sim: PackagedFleet) -> None:
-    sim.use_agents_without(UNPIN)
+    sim.use_outdated_agents()
     views = ("hold list", "status", "updates")
     assert "stays until the rest of its source package is released" in said("hold remove libweb")
     assert not any("Still pinned" in said(view) for view in views), "the rest of its source is held"
-    assert "stay on shop for now. The agent on pve1 is too old" in said("hold remove libweb-common")
+    assert "stay on shop for now. The agent on pve1 is outdated" in said("hold remove libweb-common")
     for view in views:
         assert re.search(r"Still pinned on shop .*: libweb, libweb-common\. To remove", said(view))
     assert "pinned libms (shop) leftover pins Still pinned on shop by nanny-ops" in said("status")
     assert "Held: cart 2 by nanny-ops." in said("updates")
     sim.guests["shop"].broken_by.clear()
     (command,) = re.findall("from shop, run 'nanny-ops (.*?)'", said("hold list"))
+    sim.database.write_now(lambda tx: agent_store.change(tx, "pve1", version=__version__))
     said(f"{command} --yes")
     sim.run(3600)
     assert not any("Still pinned" in said(view) for view in views)

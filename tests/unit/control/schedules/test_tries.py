@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store.snapshot_store import Filter
@@ -16,7 +15,6 @@ from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune, rollback
 from nanny_ops.protocol import search_result
-from nanny_ops.protocol.agents.feature import ANNOUNCED, INVESTIGATION
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import Intake, Watch
@@ -278,7 +276,6 @@ def test_a_broken_guest_is_not_investigated_after_a_failed_rollback(
     fleet = make(kind=StaysBroken)
     evening = fleet.now
     night(fleet)
-    fleet.database.write_now(lambda tx: agent_store.change(tx, fleet.machines["shop"].node, features=[INVESTIGATION]))
     assert len(fleet.database.read_now(lambda tx: list(trigger.after_patches(tx, evening)))) == investigations
 
 
@@ -296,8 +293,6 @@ def test_a_guest_that_breaks_at_its_reboot_is_investigated_only_without_a_rollba
             return following
 
     fleet = make(guilty="", kind=Investigated, has_snapshots=has_snapshots)
-    features = [*ANNOUNCED, INVESTIGATION]
-    fleet.database.write_now(lambda tx: agent_store.change(tx, fleet.machines["shop"].node, features=features))
     night(fleet)
     assert (bool(fleet.begun("rollback")), bool(due)) == (has_snapshots, not has_snapshots)
 

@@ -15,8 +15,6 @@ from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import hold, order, patch_now, patch_wait
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.updater import Updater
 from tests.fakes import simulated_fleet
@@ -126,16 +124,6 @@ def test_the_report_says_why_an_application_was_not_updated(site: Site) -> None:
     check(site)
     said = words(f"nanny-ops report {roll_out(site, UPDATERS)}")
     assert said.count("rate limit") == 1
-
-
-def test_the_result_and_the_report_name_an_agent_that_is_too_old_for_updaters(site: Site) -> None:
-    features = [name for name in ANNOUNCED if name != "updaters"]
-    site.sim.database.write_now(lambda tx: agent_store.change(tx, site.sim.machines["shop"].node, features=features))
-    said = words("nanny-ops patch shop --updaters --yes")
-    assert "too old to run updaters" in said
-    assert "not managed by the package manager" not in said
-    assert "too old to run updaters" in words(f"nanny-ops report {roll_out(site, UPDATERS)}")
-    assert "too old" not in words("nanny-ops patch shop --yes")
 
 
 def test_a_guest_without_an_updater_says_so_only_if_one_was_asked_for(site: Site) -> None:

@@ -7,7 +7,6 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching import hold_admin, updater
@@ -19,7 +18,6 @@ from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.package_exception import ExceptionRequest
@@ -257,15 +255,6 @@ def test_a_node_that_does_not_allow_updaters_still_patches_packages(site: Site) 
     key = site.patch()
     assert (last_order(site).mode, last_order(site).run_updaters) == ("apply", False)
     assert codes(site.sim, key, "db") == ["application_not_updated"]
-
-
-def test_an_old_agent_gets_no_pattern_of_an_application(site: Site) -> None:
-    hold(site, "app:notes")
-    features = [name for name in ANNOUNCED if name != "updaters"]
-    site.sim.database.write_now(lambda tx: agent_store.change(tx, site.sim.machines["db"].node, features=features))
-    site.patch()
-    assert last_order(site).exclude == []
-    assert not last_order(site).run_updaters
 
 
 def status_with(own: Updater) -> PatchStatus:

@@ -19,7 +19,7 @@ def values():
 
 @pytest.mark.rows("G0-ME-01", "G0-ME-02")
 def test_sample_fills_every_protocol_field(values):
-    of_the_agent = {"agent_id", "timestamp", "version", "features", "policy", "kernels"}
+    of_the_agent = {"agent_id", "timestamp", "version", "policy", "kernels"}
     expected = {field.name for field in fields(SystemMetrics)} - of_the_agent
     assert set(values) == expected
     SystemMetrics(agent_id="a", timestamp="t", **values)

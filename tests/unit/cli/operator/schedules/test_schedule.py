@@ -14,12 +14,10 @@ from typer.testing import CliRunner, Result
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.cli.operator.schedules.schedule_option import name_and_time
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, storage_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED, WATCH
 from tests.support.console_site import Reporter
 from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
@@ -50,8 +48,6 @@ def run(fleet: TestClient, order_command: object, monkeypatch: pytest.MonkeyPatc
             "n1", TEAM, "c1", "c1", "pve1", "", 1, "9.0", {"timezone": "America/Chicago"}, "a1", now, now
         )
         proxmox_store.put(tx, node, known=False)
-        for agent_id in ("a1", "a2"):
-            agent_store.change(tx, agent_id, features=sorted({*ANNOUNCED, WATCH}))
         tx.connection.execute(update(guests).where(guests.c.vmid.not_in([100, 102])).values(gone_at=now))
         tx.connection.execute(update(guests).values(body=disk))
         new = [guest(110 + n, name, "pve1", now, body=body) for n, (name, body) in enumerate(bodies.items())]

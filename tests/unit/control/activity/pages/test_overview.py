@@ -10,7 +10,6 @@ from nanny_ops.control.activity import attention
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.protocol.agents.feature import ANNOUNCED, QUESTIONS
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.support.console_site import Reporter
@@ -74,7 +73,6 @@ def report_policy(fleet: TestClient, now: datetime, **fields: Any) -> None:
     agent, report = HostAgent("a1", TEAM, "pve1"), PolicyReport(file="/policy.toml", **fields)
 
     def write(tx: Tx) -> None:
-        agent_store.change(tx, "a1", features=[name for name in ANNOUNCED if name != QUESTIONS])
         policies.ingest(tx, agent, report, now)
 
     fleet.app.state.control.database.write_now(write)

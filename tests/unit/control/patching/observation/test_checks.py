@@ -8,7 +8,6 @@ import pytest
 from sqlalchemy import func, select
 
 from nanny_ops.control.admin import retention
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.fleet.store import patch_status_store
@@ -20,7 +19,6 @@ from nanny_ops.control.patching.observation import checks
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.agents.feature import ANNOUNCED, REGRESSION_CHECK
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import Guest, PackagedFleet
 from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
@@ -58,15 +56,13 @@ def test_without_scheduled_checks_only_one_that_is_asked_for_runs(sim: ObservedF
     assert [sim.wait(0, is_scheduled=False), sim.wait(30, is_scheduled=False)] == [1, 0]
 
 
-@pytest.mark.parametrize("lack", ["health check", "newer agent", "update"])
+@pytest.mark.parametrize("lack", ["health check", "update"])
 def test_a_patch_is_not_observed_without(database: Database, now: datetime, lack: str) -> None:
     sim = ObservedFleet(database, now)
     if lack == "health check":
         sim._install = lambda *given: PackagedFleet._install(sim, *given)
-    elif lack == "update":
-        sim.guests["shop"].has |= {"libssl": 2, "tool": 2}
     else:
-        database.write_now(lambda tx: agent_store.change(tx, "pve1", features=[*set(ANNOUNCED) - {REGRESSION_CHECK}]))
+        sim.guests["shop"].has |= {"libssl": 2, "tool": 2}
     sim.order("shop", ["apply"])
     assert sim.wait(3) == 0
     assert sim.shop.story is None

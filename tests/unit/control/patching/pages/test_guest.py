@@ -4,8 +4,6 @@ from dataclasses import asdict
 
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
 from tests.support.operator_client import sign_in_as, submit
 
@@ -36,7 +34,6 @@ def test_the_checkbox_orders_a_rehearsal(console: TestClient, fleet: TestClient)
 
 
 def test_a_rehearsal_is_refused_at_once_if_the_policy_of_the_node_lacks_it(fleet: TestClient) -> None:
-    fleet.app.state.control.database.write_now(lambda tx: agent_store.change(tx, "a1", features=list(ANNOUNCED)))
     order = {"agent_id": "a1", "vmid": 100, "mode": "apply", "rehearse": True}
     fleet.post("/api/agent-policy", json=asdict(PolicyReport())).raise_for_status()
     refused = fleet.post("/api/patches", json=order)
