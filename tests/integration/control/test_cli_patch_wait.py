@@ -7,7 +7,6 @@ import subprocess
 import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -16,7 +15,6 @@ import pytest
 import typer
 
 from nanny_ops.cli.operator.patching import patch_wait
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.errors import Unreachable
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
@@ -36,7 +34,6 @@ def run_unit(
     """Run the unit's command on other targets, whose agents report these outcomes."""
     line = UNIT.replace("/usr/local/bin", str(Path(sys.executable).parent)).replace("--tag web", targets)
     line = line.replace("--careful", way)
-    for agent, _ in ends:  # a careful patch needs an agent of today
     token = operator.headers["Authorization"].removeprefix("Bearer ")
     env = {"PATH": os.defpath, "NANNY_URL": server.url, "NANNY_TOKEN": token}
 

@@ -156,7 +156,7 @@ class Node:
         return "ok", done, report | {"watch": {"result": "healthy"}, "boot_services": running}
 
     def _step(self, down: list[str], restore: list[str]) -> tuple[str, list[Record], Record]:
-        if self.declined in down or not set(down) <= set(self.recent):
+        if self.declined in down or not set(down) <= set(self.recent) or (restore and not self.has_mirror):
             return "refused", [], {}
         done = [one | {"action": "downgrade"} for name in down for one in self._changes(name, 1)]
         done += [one for name in restore for one in self._changes(name, 2)]

@@ -212,7 +212,6 @@ def test_a_refused_step_ends_the_search_with_the_reason_of_the_node(node: Node) 
 
 
 def test_updates_that_cannot_be_installed_again_are_listed_with_the_command(node: Node) -> None:
-    use_older_agent(node)
     node.monday("disk")
     node.has_mirror = False
     run = node.downgrade(search=True)

@@ -98,7 +98,6 @@ def cluster(database, now):
     made.write(scripts.ship, now)
     made.add(100, "pve1", extra={"net0": "name=eth0,hwaddr=BC:24:11:00:00:01"})
     made.add(200, "pve1", kind="qemu")
-    for agent in made.agents.values():
     made.all_say()
     return made
 
