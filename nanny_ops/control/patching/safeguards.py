@@ -13,8 +13,8 @@ from typing import Any, Literal, NamedTuple, TypeVar
 
 import msgspec
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store.agent_store import Agent
-from nanny_ops.protocol.agents.dialect import API_V1
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_order import ANY_STORAGE, Protect, Rollback
 from nanny_ops.protocol.probe import MAX_PROBES, Probe

@@ -10,7 +10,6 @@ from fastapi.testclient import TestClient
 from sqlalchemy import create_engine, text
 from structlog.testing import capture_logs
 
-from nanny_ops.control import legacy
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.windows import window_service
 from tests.fakes.simulated_fleet import SimulatedFleet
@@ -20,12 +19,6 @@ from tests.unit.control.postgres_store import TEMPLATE, PostgresStore, address, 
 from tests.unit.control.rollouts.site import build
 from tests.unit.control.schedules.site import ScheduledFleet, window_request
 from tests.unit.control.sqlite_store import migrate, with_store
-
-
-@pytest.fixture(scope="session", autouse=True)
-def _older_dialect() -> None:
-    """Register the older dialect, as the app does."""
-    legacy.register()
 
 
 @pytest.fixture(scope="session")
