@@ -23,7 +23,7 @@ from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.patch import Mode, PatchRequest
-from nanny_ops.protocol.patch_order import ANY_STORAGE, PatchOptions, VersionLimit
+from nanny_ops.protocol.patch_order import ANY_STORAGE, PatchOptions
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.text.clock import stamp
 

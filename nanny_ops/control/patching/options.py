@@ -13,12 +13,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
-from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.logic import target_key
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_order import (
     ANY_STORAGE,
-    DECLARED,
     OPTIONS,
     SNAPSHOT_KEEP,
     PatchOptions,

@@ -146,7 +146,7 @@ def rings_for(request: RolloutRequest, targets: int) -> list[Ring]:
 def are_left_out(terms: PatchTerms, agent: Agent) -> bool:
     """Return whether an agent lacks the default safeguards, and patches without them."""
     are_defaults = terms.protect in {"none", Policy.protect} and terms.probes in ([], [HEALTH_CHECK])
-    return agent.dialect != API_V1 and terms.optional_safeguards and are_defaults
+    return capability.is_nannyagent(agent) and terms.optional_safeguards and are_defaults
 
 
 def without(terms: T) -> T:

@@ -10,7 +10,17 @@ from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import way_back
 from nanny_ops.protocol.logic.way_back import NO_PROTECTION, Way, lacks_protection
 from nanny_ops.protocol.patch_order import ANY_COUNT
-from nanny_ops.protocol.rollout import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, PlannedRing, PlannedTarget, Ring, RolloutPlan, RolloutTerms
+from nanny_ops.protocol.rollout import (
+    IMAGES,
+    RESTART_SERVICES,
+    UPDATERS,
+    VERSIONS,
+    PlannedRing,
+    PlannedTarget,
+    Ring,
+    RolloutPlan,
+    RolloutTerms,
+)
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.updater import WHY_NOT_UPDATED

@@ -183,16 +183,10 @@ def test_a_guest_is_protected_at_least_as_in_its_patch_and_anew_for_a_vendors_re
     assert guest.prepare("app").spec.options.protect == "none"
 
 
-@pytest.mark.parametrize(("search", "rollback"), [(False, "auto"), (True, "never")])
-def test_a_step_names_its_patches_expires_soon_and_discards_no_data_in_a_search(
-    guest: Guest, search: bool, rollback: str
-) -> None:
-    order = steps.Drafts(None, guest.machine, guest.prepare("app", search=search).spec, "", NOW).downgrade([APP, TLS])
+def test_a_downgrade_names_its_patches_and_expires_soon(guest: Guest) -> None:
+    order = steps.Drafts(None, guest.machine, guest.prepare("app").spec, "", NOW).downgrade([APP, TLS])
     spec = order.request_as(PatchSpec)
-    assert (spec.downgrade, spec.rollback) == (
-        Downgrade(packages=["app", "tls"], patch_ids=["newer", "older"]),
-        rollback,
-    )
+    assert (spec.downgrade, spec.rollback) == (Downgrade(packages=["app", "tls"], patch_ids=["newer", "older"]), "auto")
     request = guest.orders.by_id["draft"].request
     assert (request["expires_at"], request["ignore_exclusion"]) == (stamp(NOW + timedelta(hours=1)), False)
     assert patch_downgrade.is_downgrade(order)

@@ -283,7 +283,7 @@ def test_plan_and_result_list_each_update_that_is_left_out(node: Node) -> None:
     assert "nginx (may have migrated data), acl (needed by nginx)" in node.downgrade(search=True)["reason"]
 
 
-def test_a_node_that_pins_a_script_without_steps_searches_as_an_older_agent_does(node: Node) -> None:
+def test_a_node_that_pins_a_script_without_steps_gets_no_search(node: Node) -> None:
     def pin(*digests: str) -> None:
         policy = PolicyReport(file="/policy.toml", operations=["patch", "rollback"], scripts=list(digests))
         node.write(lambda tx: policies.ingest(tx, HostAgent("a1", "team-default", "pve1"), policy, node.now))
@@ -294,11 +294,10 @@ def test_a_node_that_pins_a_script_without_steps_searches_as_an_older_agent_does
     node.write(lambda tx: script_store.add(tx, older))
     pin(older.sha256)
     plan = node.plan(search=True)
-    assert plan["refusal"] == ""
-    assert any("reinstalls updates from the repository" in note for note in plan["notes"])
+    assert "cannot run a search" in plan["refusal"]
+    assert present.sha256 in plan["refusal"]
+    assert node.place(search=True).status_code == 409
     pin(older.sha256, present.sha256)
-    assert not any("from the repository" in note for note in node.plan(search=True)["notes"])
-    pin(older.sha256)
     assert node.downgrade(search=True)["faulty"] == ["acl"]
 
 

@@ -100,7 +100,7 @@ def test_an_agent_that_reports_without_its_stream_is_limited(
 
 @pytest.mark.parametrize(
     ("reported", "named"),
-    [(["VM.Monitor"], "has VM.Monitor,"), (None, "has Datastore.AllocateSpace, VM.Backup,"), ([], None)],
+    [(["VM.Monitor"], "has VM.Monitor,"), (None, None), ([], None)],
 )
 def test_the_agents_page_names_surplus_privileges(
     console: TestClient, fleet: TestClient, now: datetime, reported: list[str] | None, named: str | None
@@ -109,11 +109,6 @@ def test_the_agents_page_names_surplus_privileges(
     assert report(fleet, now + timedelta(seconds=1), facts, surplus_privileges=reported)["problems"] == []
     page = console.get("/console/agents/a1").text
     assert named in page if named else 'id="surplus"' not in page
-
-
-def test_older_agent_gets_no_grant_command_for_the_former_role(fleet: TestClient, now: datetime) -> None:
-    (problem,) = report(fleet, now + timedelta(seconds=1), [READ, NO_AGENTS], surplus_privileges=None)["problems"]
-    assert problem["command"] == ""
 
 
 def test_the_teams_with_agents_are_listed_once(fleet: TestClient) -> None:

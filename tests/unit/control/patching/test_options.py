@@ -7,16 +7,12 @@ import msgspec
 import pytest
 
 from nanny_ops.control.accounts.store import team_store
-from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching import options
 from nanny_ops.control.scripts import scripts
-from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.patch_order import Hook, PatchOptions
 from nanny_ops.protocol.probe import Probe
-from nanny_ops.protocol.text.clock import EPOCH
-
-OLD = Agent("agent-1", team_store.DEFAULT, "pve1", "proxmox", "debian", "1", "", "6.8", "linux", [], "active", EPOCH)
 
 
 @pytest.mark.parametrize(
@@ -53,12 +49,6 @@ def test_hook_must_name_an_existing_script(database: Database, now: datetime) ->
         else:
             with pytest.raises(NotFound):
                 database.read_now(lambda tx, asked=asked: options.check(tx, asked, "lxc:100", team_store.DEFAULT))
-
-
-def test_agent_that_has_never_reported_is_not_called_outdated() -> None:
-    for last_seen, advice in ((None, "It has never reported"), (EPOCH, "Update it")):
-        with pytest.raises(Conflict, match=advice):
-            options.require_support(replace(OLD, last_seen=last_seen), PatchOptions(), "qemu:100")
 
 
 def test_only_non_default_options_are_stored_and_they_round_trip() -> None:

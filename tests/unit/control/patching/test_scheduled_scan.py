@@ -17,7 +17,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import scheduled_scan
 from nanny_ops.control.patching.store import scan_store
-from nanny_ops.protocol.agents.dialect import API_V1
 from nanny_ops.protocol.operation import Status
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -133,11 +132,11 @@ def test_more_agents_cost_no_more_queries(site: Site) -> None:
 
 def test_targets_with_a_recent_check_are_not_read(site: Site) -> None:
     def candidates(tx: Tx) -> list[scan_store.Candidate]:
-        search = scan_store.Search([API_V1], "survey", site.now, False, site.now - DAY * scheduled_scan.EARLIEST)
+        search = scan_store.Search([], "survey", site.now, False, site.now - DAY * scheduled_scan.EARLIEST)
         return list(scan_store.candidates(tx, search, site.now))
 
     site.tick()
-    assert len(site.database.read_now(candidates)) == 5
+    assert len(site.database.read_now(candidates)) == 6
     site.first_hours()
     assert site.database.read_now(candidates) == []
 
