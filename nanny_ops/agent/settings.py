@@ -9,6 +9,7 @@ from typing import Any, Literal
 from urllib.parse import urlsplit
 
 from nanny_ops.errors import SettingsError
+from nanny_ops.machine.migrations import former_token
 from nanny_ops.protocol.text import duration, text_file, toml_file
 from nanny_ops.protocol.token import AGENT_PREFIX
 
@@ -21,8 +22,6 @@ LEVELS = ("debug", "info", "warning", "error")
 CREDENTIALS_ENV, CREDENTIAL = "CREDENTIALS_DIRECTORY", "nanny-agent."
 #: Where root stores the secrets that systemd passes to the daemon.
 CREDENTIAL_STORE = Path("/etc/credstore")
-#: The unit's name for /etc/nanny-ops/pve-token, that token's former path, and its content if the file is missing.
-FORMER_CREDENTIAL, NO_CREDENTIAL = "nanny-agent.former-pve-token", b"none"
 #: Maximum size of a secret's file in bytes.
 SECRET_CAP = 16 * 1024
 
@@ -235,8 +234,7 @@ def _from_credentials(directory: str) -> dict[str, Any]:
         f"{row.name}_file": f"{directory}/{CREDENTIAL}{row.name.replace('_', '-')}" for row in SETTINGS if row.secret
     }
     existing = {name: file for name, file in files.items() if directory and Path(file).exists()}
-    former = Path(directory, FORMER_CREDENTIAL)
-    if directory and "pve_token_file" not in existing and former.exists() and former.read_bytes() != NO_CREDENTIAL:
+    if directory and "pve_token_file" not in existing and (former := former_token.find(Path(directory))):
         existing["pve_token_file"] = str(former)
     return existing
 

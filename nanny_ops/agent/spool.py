@@ -18,6 +18,7 @@ import msgspec
 
 from nanny_ops.agent.order import ENDED, Finding, Order, State
 from nanny_ops.errors import DiskFull, SpoolError
+from nanny_ops.machine.migrations import spool_columns
 
 log = logging.getLogger(__name__)
 NAME = "spool.db"
@@ -43,8 +44,6 @@ CREATE TABLE IF NOT EXISTS readings (
 """
 _ACCEPT = "INSERT INTO orders (id, kind, record, state, changed_at) VALUES (?,?,?,?,?) ON CONFLICT DO NOTHING"
 _ORDER = "id, kind, record, state, finding, reason, claim, lease, changed_at"
-#: Columns that spools of earlier releases do not have.
-_ADDED = {"claim": "TEXT NOT NULL DEFAULT ''", "lease": "INTEGER NOT NULL DEFAULT 0"}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -268,18 +267,11 @@ def _connect(path: Path) -> sqlite3.Connection:
         db.execute("PRAGMA journal_size_limit=4194304")
         _check(db)
         db.executescript(_TABLES)
-        _add_columns(db)
+        spool_columns.add_missing(db)
     except BaseException:
         db.close()
         raise
     return db
-
-
-def _add_columns(db: sqlite3.Connection) -> None:
-    columns = {row[1] for row in db.execute("PRAGMA table_info(orders)")}
-    for name, kind in _ADDED.items():
-        if name not in columns:
-            db.execute(f"ALTER TABLE orders ADD COLUMN {name} {kind}")
 
 
 def _check(db: sqlite3.Connection) -> None:

@@ -10,7 +10,7 @@ for console pages, and ``templates``. The ``__init__.py`` of each folder describ
 - Assistant: ``assistant``, ``chat`` and ``documents``.
 - Inventory and status: ``fleet``, ``guests``, ``guest_state``, ``agents``, ``activity`` and ``installation``.
 - Shared: ``orders`` (tasks), ``events``, ``accounts``, ``admin``, ``losses``, ``manual``, ``console``, ``http``,
-  ``support``, ``db`` and ``settings``.
+  ``support``, ``db``, ``migrations`` and ``settings``.
 - Application: ``app``, ``routes``, ``middleware``, ``scheduler`` (periodic work), ``state`` (the running control
   plane) and ``legacy`` (NannyAgent).
 

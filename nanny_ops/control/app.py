@@ -23,7 +23,7 @@ from nanny_ops.control.admin.membership import Membership
 from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Refresher
 from nanny_ops.control.agents.overload import Overload
-from nanny_ops.control.db import schema, storage_fault
+from nanny_ops.control.db import storage_fault
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
@@ -39,6 +39,7 @@ from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.llm.cache import ModelCache
 from nanny_ops.control.llm.chain import ModelChain, make_provider
 from nanny_ops.control.middleware import Gate
+from nanny_ops.control.migrations import steps as migration_steps
 from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.orders.api import subscription
 from nanny_ops.control.orders.driver import Driver
@@ -282,7 +283,7 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
 
 def prepare(database: Database) -> None:
     """Migrate a database to the newest revision and load the shipped data."""
-    schema.upgrade(database)
+    migration_steps.upgrade(database)
     database.write_now(_load_shipped)
 
 

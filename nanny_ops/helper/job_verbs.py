@@ -12,8 +12,8 @@ from nanny_ops.errors import DiskFull, MachineError, ValidationFailed, VerbRefus
 from nanny_ops.helper.authorizer import Authorizer, check_id
 from nanny_ops.machine.dispatch.perform_job import perform_job
 from nanny_ops.machine.interface.verbs import DeleteJob, GetJob, Job, JobPhase, JobState, JobVerb, StartJob
-from nanny_ops.machine.jobs.earlier_jobs import adopt
 from nanny_ops.machine.jobs.job import get_state
+from nanny_ops.machine.migrations.earlier_jobs import adopt
 from nanny_ops.machine.procedure import access
 
 log = logging.getLogger(__name__)

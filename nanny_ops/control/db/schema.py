@@ -5,6 +5,7 @@ Alembic is loaded only if there is something to do: it takes 10 MiB, and most st
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -12,7 +13,7 @@ from sqlalchemy import Connection, inspect, text
 from sqlalchemy.exc import DBAPIError
 
 from nanny_ops.control.db import storage_fault
-from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.engine import LONG_IDLE
 from nanny_ops.control.db.tables.account import identities
 from nanny_ops.control.db.tables.advisory import advisory_feeds
@@ -60,13 +61,15 @@ METADATA, *_ = (
 MIGRATION_LOCK = 6_102_024
 
 
-def upgrade(database: Database) -> str:
-    """Apply what is missing, in one transaction, and return the newest revision's name."""
+def upgrade(database: Database, finish: Callable[[Tx, str], None] | None = None) -> str:
+    """Apply what is missing, in one transaction, and return the newest revision's name.
+
+    If the database had tables, ``finish`` then gets that transaction and the former revision. A database with data
+    needs the steps of ``control/migrations``, and is upgraded from there.
+    """
     if current(database) == newest():
         return newest()
     from alembic import command
-
-    from nanny_ops.control.db import old_verdicts
 
     config = _config()
     with database.engine.begin() as connection:
@@ -78,8 +81,8 @@ def upgrade(database: Database) -> str:
         config.attributes["connection"] = connection
         before = _revision(connection)  # another control plane may have migrated while this one waited
         command.upgrade(config, "head")
-        if before and before < old_verdicts.SINCE:
-            old_verdicts.fill_in(connection)
+        if before and finish is not None:
+            finish(Tx(connection, seal=database.seal), before)
     return newest()
 
 

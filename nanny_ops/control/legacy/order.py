@@ -18,7 +18,7 @@ from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.realtime import REBOOT_OPERATIONS
 from nanny_ops.protocol.logic.package_list import parse
-from nanny_ops.protocol.operation import ENDED, Ack, Kind, Outcome, Status
+from nanny_ops.protocol.operation import ENDED, Ack, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 
 #: Placeholder for the order id in the URL of a script that belongs to no order.
@@ -54,21 +54,12 @@ def start(
 
 def to_legacy(record: dict[str, Any]) -> dict[str, Any] | None:
     """Return an order's record in this dialect; None for an order that it cannot express, which is not sent."""
-    kind = record.get("kind") or guess_kind(record)
+    kind = record.get("kind")
     if kind == "reboot":
         return _reboot(record)
     if kind == "investigation":
         return _investigation(record)
     return _patch(record) if kind == "patch" else None
-
-
-def guess_kind(record: dict[str, Any]) -> Kind | None:
-    """Return the kind of a record by its fields: events that a release up to 0.1.0 has stored do not name it."""
-    if "requested_at" in record:
-        return "reboot"
-    if "user_prompt" in record:
-        return "investigation"
-    return "patch" if "mode" in record else None
 
 
 def file_name(script_id: str) -> str:

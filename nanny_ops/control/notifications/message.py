@@ -101,8 +101,7 @@ def combine(messages: Sequence[Message]) -> Message:
     if len(messages) == 1:
         return messages[0]
     worst = max(messages, key=lambda item: (get_args(Severity).index(item.severity), bool(item.data_loss)))
-    # Only earlier releases have queued a digest here, or an event without a gist.
-    bodies = (item.body if item.type == "digest" else item.gist or item.body.partition("\n")[0] for item in messages)
+    bodies = (item.gist or item.body.partition("\n")[0] for item in messages)
     pairs = zip(messages, bodies, strict=True)
     body = "\n\n".join(text if text == item.title else f"{item.title}\n{text}" for item, text in pairs)
     title = f"{worst.title}, and {len(messages) - 1} more"

@@ -53,7 +53,6 @@ async def read_all(
 
 async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> None:
     """Read each calendar again that is due; one that cannot be read keeps its events."""
-    await database.write(calendar_url.seal_stored)  # after an upgrade all are due
     while old := await database.read(lambda tx: window_store.stale_calendar(tx, clock())):
         if window := await database.read(partial(window_store.get, key=old.window_id)):
             new = await _refresh(database, old, window.definition.time_zone, clock())

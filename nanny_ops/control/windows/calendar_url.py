@@ -5,7 +5,6 @@ from urllib.parse import urlsplit
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.support import outbound, secret_box
-from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.store import Calendar
 from nanny_ops.errors import Conflict
 
@@ -37,9 +36,3 @@ def may_be_guessed(tx: Tx, calendar: Calendar) -> bool:
     except Conflict:
         return True
     return "@" in parts.netloc or "=" in parts.query
-
-
-def seal_stored(tx: Tx) -> None:
-    """Encrypt the URLs that earlier releases stored in clear; a migration cannot, since it has no key."""
-    for old in window_store.unsealed_calendars(tx):
-        window_store.swap_calendar(tx, old, seal(tx, old.window_id, old))

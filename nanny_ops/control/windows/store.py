@@ -123,12 +123,6 @@ def stale_calendar(tx: Tx, now: datetime) -> Calendar | None:
     return None if row is None else Calendar(**row._mapping)
 
 
-def unsealed_calendars(tx: Tx) -> list[Calendar]:
-    """Return the calendars whose URL is not encrypted."""
-    query = select(window_calendars).where(window_calendars.c.url != "", window_calendars.c.sealed == "")
-    return [Calendar(**row._mapping) for row in tx.connection.execute(query)]
-
-
 def swap_calendar(tx: Tx, old: Calendar, new: Calendar) -> bool:
     """Replace a calendar, unless a user or another control plane has done so; return whether it was replaced."""
     same = [window_calendars.c[name] == getattr(old, name) for name in ("window_id", "position", "refresh_at")]

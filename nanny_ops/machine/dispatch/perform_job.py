@@ -13,8 +13,9 @@ from nanny_ops.machine.interface.verbs import (
     JobVerb,
     StartJob,
 )
-from nanny_ops.machine.jobs import earlier_jobs, job, target_busy
+from nanny_ops.machine.jobs import job, target_busy
 from nanny_ops.machine.launch import repair_decision
+from nanny_ops.machine.migrations import earlier_jobs
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.protocol.patch_report import MAX_STEPS
 

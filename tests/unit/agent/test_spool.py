@@ -240,7 +240,7 @@ def test_spool_commits_with_wal_and_full_sync(spool: Spool) -> None:
 def test_a_spool_of_an_earlier_release_is_widened(tmp_path: Path) -> None:
     made = Spool(tmp_path / "spool.db", cap=1)
     made.accept(order())
-    for name in module._ADDED:
+    for name in ("claim", "lease"):
         made._db.execute(f"ALTER TABLE orders DROP COLUMN {name}")
     made.close()
     made = Spool(tmp_path / "spool.db", cap=1)

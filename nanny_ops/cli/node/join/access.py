@@ -22,12 +22,10 @@ from nanny_ops.protocol.pve.pve_access import (
     CLONE_ROLE,
     COMMENT,
     FOR_JOBS,
-    FORMER_ROLE,
     GRANTS,
     JOB_ROLE,
     LEGACY_ROLE,
     LEGACY_USER,
-    ONLY_AUDITS,
     OWN_ROLES,
     POOL_COMMENT,
     READER,
@@ -36,11 +34,9 @@ from nanny_ops.protocol.pve.pve_access import (
     SOURCE_ROLE,
     TOKEN_PREFIX,
     WORKER,
-    Removal,
     choose_token_name,
     privilege_names,
     removal_of,
-    surplus_of,
     token_name,
 )
 
@@ -150,25 +146,25 @@ def plan_users(present: Present, release: str, users: Collection[str] = (READER,
     for user in users:
         found = present.users.get(user)
         if found is None:
-            yield _pveum(f"Create the user {user}; it has no password", "user", "add", user, "--comment", COMMENT)
+            yield pveum(f"Create the user {user}; it has no password", "user", "add", user, "--comment", COMMENT)
         elif not int(found.get("enable", 1)) or int(found.get("expire") or 0):
             text = f"Enable the user {user}, without an expiry"
-            yield _pveum(text, "user", "modify", user, "--enable", "1", "--expire", "0")
+            yield pveum(text, "user", "modify", user, "--enable", "1", "--expire", "0")
         for path, role in GRANTS[user]:
             if (path, role) not in present.our_grants(user):
-                yield _pveum(f"Give {user} {role} on {path}", "acl", "modify", *_grant(path, user, role))
+                yield pveum(f"Give {user} {role} on {path}", "acl", "modify", *_grant(path, user, role))
 
 
 def plan_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
     """Yield the steps that let jobs clone any guest, and change and destroy only the guests of one pool."""
     if CLONE_POOL not in {row["poolid"] for row in api.get("pools")}:
         text = f"Create the pool {CLONE_POOL} for the clones of rehearsals"
-        yield _pveum(text, "pool", "add", CLONE_POOL, "--comment", POOL_COMMENT)
+        yield pveum(text, "pool", "add", CLONE_POOL, "--comment", POOL_COMMENT)
     for path, role in REHEARSAL_GRANTS:
         yield from _plan_role(present, role, ROLE_PRIVILEGES[role], PURPOSES[role])
         for holder in (WORKER, *present.separated_tokens(WORKER)):
             if (path, role) not in present.our_grants(holder):
-                yield _pveum(f"Give {holder} {role} on {path}", "acl", "modify", *_grant(path, holder, role))
+                yield pveum(f"Give {holder} {role} on {path}", "acl", "modify", *_grant(path, holder, role))
 
 
 def plan_end_of_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
@@ -176,12 +172,12 @@ def plan_end_of_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
     ours = {grant for grant in present.grants if _user_of(grant[1]) == WORKER and grant[2] in {SOURCE_ROLE, CLONE_ROLE}}
     for path, holder, role in sorted(ours):
         text = f"Take the role {role} on {path} from {holder}"
-        yield _pveum(text, "acl", "delete", *_grant(path, holder, role))
+        yield pveum(text, "acl", "delete", *_grant(path, holder, role))
     for role in (SOURCE_ROLE, CLONE_ROLE):
-        yield from _plan_role_removal(present, role)
+        yield from plan_role_removal(present, role)
     is_ours = any((row["poolid"], row.get("comment")) == (CLONE_POOL, POOL_COMMENT) for row in api.get("pools"))
     if is_ours and not any(path == f"/pool/{CLONE_POOL}" for path, _, _ in present.grants - ours):
-        yield _pveum(f"Delete the pool {CLONE_POOL}", "pool", "delete", CLONE_POOL)
+        yield pveum(f"Delete the pool {CLONE_POOL}", "pool", "delete", CLONE_POOL)
 
 
 def in_clone_pool(api: Pvesh) -> list[str]:
@@ -195,46 +191,10 @@ def _plan_role(present: Present, role: str, privileges: tuple[str, ...], purpose
     wanted = sorted(privileges)
     if role not in present.roles:
         text = f"Create the role {role} for {purpose}: {', '.join(wanted)}"
-        yield _pveum(text, "role", "add", role, "--privs", ",".join(wanted))
+        yield pveum(text, "role", "add", role, "--privs", ",".join(wanted))
     elif missing := [name for name in wanted if name not in present.roles[role]]:
         text = f"Add {', '.join(missing)} to the role {role}"
-        yield _pveum(text, "role", "modify", role, "--append", "1", "--privs", ",".join(missing))
-
-
-def in_need_of_surplus(present: Present, nodes: Collection[str]) -> list[str]:
-    """Return those nodes whose agents may use what the reader has beyond auditing: an earlier release joined them."""
-    if not _surplus_grants(present):
-        return []
-    tokens = present.users.get(READER, {}).get("tokens") or {}
-    unmarked = {name for name, token in tokens.items() if token.get("comment") != ONLY_AUDITS}
-    return [node for node in nodes if token_name(node) in unmarked]
-
-
-def plan_revocation(present: Present, node: str, others: Collection[str]) -> Iterator[Step]:
-    """Yield the steps that take from the reader what only jobs need, for a node whose agent does without it.
-
-    All nodes share the reader. While the agent of another may need it, only this node's token is marked.
-    """
-    if in_need_of_surplus(present, others):
-        if in_need_of_surplus(present, [node]):
-            name = token_name(node)
-            text = f"Note in the comment of {READER}!{name} that this agent only audits"
-            yield _pveum(text, "user", "token", "modify", READER, name, "--comment", ONLY_AUDITS)
-        return
-    for path, role in _surplus_grants(present):
-        surplus = ", ".join(surplus_of(present.roles.get(role, ()))) or "it"
-        text = f"Take the role {role} on {path} from {READER}; the agents do without {surplus}"
-        yield _pveum(text, "acl", "delete", path, "--users", READER, "--roles", role)
-    yield from _plan_role_removal(present, FORMER_ROLE)
-
-
-def _surplus_grants(present: Present) -> list[tuple[str, str]]:
-    """Return path and role of each grant that lets the reader do more than audit."""
-    return [
-        (path, role)
-        for path, user, role in sorted(present.grants)
-        if user == READER and (role == FORMER_ROLE or surplus_of(present.roles.get(role, ())))
-    ]
+        yield pveum(text, "role", "modify", role, "--append", "1", "--privs", ",".join(missing))
 
 
 def plan_token(
@@ -265,33 +225,22 @@ def _is_fit(present: Present, user: str, name: str) -> bool:
 
 def plan_removal(present: Present, node: str, held: Collection[str] = ()) -> Iterator[Step]:
     """Yield the steps that remove a node's tokens, and with the last tokens the users and their roles."""
-    return _plan_deletions(_removal(present, present.tokens_of(node, held), present.users, OWN_ROLES))
+    return plan_deletions(present, present.tokens_of(node, held), present.users, OWN_ROLES)
 
 
-def plan_retirement(present: Present, node: str, held: Mapping[str, str]) -> Iterator[Step]:
-    """Yield the steps that remove what Ansible made before 0.9, for a node that no longer uses it.
-
-    ``held`` has, for each user whose token the node will use, the ID of the token that it holds now.
-    """
-    legacy = [LEGACY_USER[user] for user in held]
-    roles = [role for role, user in OWN_ROLES.items() if user in legacy]
-    users = [user for user in legacy if user in present.users]
-    return _plan_deletions(_removal(present, present.tokens_of(node, list(held.values())), users, roles))
-
-
-def _removal(present: Present, token_ids: Collection[str], users: Collection[str], roles: Collection[str]) -> Removal:
+def plan_deletions(
+    present: Present, token_ids: Collection[str], users: Collection[str], roles: Collection[str]
+) -> Iterator[Step]:
+    """Yield the steps that delete these tokens, and those of the users and roles that are unused afterwards."""
     tokens, existing = {user: present.tokens(user) for user in users}, [role for role in roles if role in present.roles]
-    return removal_of(token_ids, tokens, existing, present.grants)
-
-
-def _plan_deletions(removal: Removal) -> Iterator[Step]:
+    removal = removal_of(token_ids, tokens, existing, present.grants)
     # Deleting only the user would leave the secret of its token in priv/token.cfg.
     for token_id, grants in removal.tokens.items():
         yield Step(f"Delete the API token {token_id}", partial(_delete_token, token_id, grants))
     for user in removal.users:
-        yield _pveum(f"Delete the user {user}", "user", "delete", user)
+        yield pveum(f"Delete the user {user}", "user", "delete", user)
     for role in removal.roles:
-        yield _pveum(f"Delete the role {role}", "role", "delete", role)
+        yield pveum(f"Delete the role {role}", "role", "delete", role)
 
 
 def _delete_token(token_id: str, grants: Collection[tuple[str, str]]) -> None:
@@ -300,12 +249,12 @@ def _delete_token(token_id: str, grants: Collection[tuple[str, str]]) -> None:
     must("pveum", "user", "token", "delete", *token_id.split("!"))
 
 
-def _plan_role_removal(present: Present, role: str) -> Iterator[Step]:
+def plan_role_removal(present: Present, role: str) -> Iterator[Step]:
     """Yield the step that deletes one of our roles, unless the owner has given it to somebody else."""
     if role in present.roles and not any(
         held == role and _user_of(who) != OWN_ROLES[role] for _, who, held in present.grants
     ):
-        yield _pveum(f"Delete the role {role}", "role", "delete", role)
+        yield pveum(f"Delete the role {role}", "role", "delete", role)
 
 
 def _user_of(holder: str) -> str:
@@ -316,7 +265,8 @@ def _grant(path: str, holder: str, role: str) -> tuple[str, ...]:
     return (path, "--tokens" if "!" in holder else "--users", holder, "--roles", role)
 
 
-def _pveum(text: str, *words: str) -> Step:
+def pveum(text: str, *words: str) -> Step:
+    """Return a step that runs pveum."""
     return Step(text, partial(must, "pveum", *words))
 
 

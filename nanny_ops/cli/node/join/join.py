@@ -21,6 +21,7 @@ from nanny_ops.cli.node.join import (
     control_plane,
     first_updates,
     installation,
+    migrations,
     policy_file,
     step,
 )
@@ -181,11 +182,11 @@ class Joining:
         for user in held:
             comment = ONLY_AUDITS if user == READER and not self._keeps_version else COMMENT
             steps += access.plan_token(present, user, node, files[user], self._is_refused, comment)
-        retirement = list(access.plan_retirement(present, node, held))
+        retirement = list(migrations.plan_retirement(present, node, held))
         others = [member.name for member in self.cluster.others]
         if not self._keeps_version:
-            steps += access.plan_revocation(present, node, others)
-        if waiting := access.in_need_of_surplus(present, others):
+            steps += migrations.plan_revocation(present, node, others)
+        if waiting := migrations.in_need_of_surplus(present, others):
             print(f"{READER} keeps its further privileges until this has run on {', '.join(waiting)} too.")
         if steps or retirement:
             require_quorum(self.cluster)

@@ -8,7 +8,7 @@ from datetime import timedelta
 from nanny_ops.control.downgrades import facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
-from nanny_ops.control.downgrades.progress import Ending, Progress, SearchProgress
+from nanny_ops.control.downgrades.progress import Ending, SearchProgress
 from nanny_ops.control.downgrades.search import bisection, failures, results, texts
 from nanny_ops.control.downgrades.search.bisection import Conclusion, Trial
 from nanny_ops.control.downgrades.search.changes import Changes
@@ -38,7 +38,7 @@ def advance(run: ParentOrder) -> None:
     if machine is None:
         _lose_target(run, Outcome.TARGET_LOST, parent_order.AGENT_LEFT)
         return
-    search = run.progress.search = run.progress.search or _of_earlier_release(run.progress, machine)
+    search = run.progress.search = run.progress.search or SearchProgress()
     if _Driver(run, search, machine).read_result():
         # The result may have recorded or reopened the damage of a patch, on which the next order depends.
         _Driver(run, search, machine.refreshed(run.tx)).proceed()
@@ -57,17 +57,6 @@ def _lose_target(run: ParentOrder, outcome: Outcome, why: str) -> None:
     run.finish(
         outcome, results.without_cause(progress, search, end, run.spec.name, is_excluded=run.spec.ignore_exclusion)
     )
-
-
-def _of_earlier_release(progress: Progress, machine: Machine) -> SearchProgress:
-    """Return the state of a search that 0.8.0 or 0.7.0 left open. It only installs the update on trial again."""
-    source = progress.waiting[:1] if progress.step == "downgrade" else []
-    known = [*machine.downgraded, *machine.updates]
-    current = {one.source: one for one in (*progress.on_trial, *(one for one in known if one.source in source))}
-    end = Ending(Outcome.UNKNOWN, results.upgraded(machine), cleared=progress.cleared)
-    if progress.is_cancelled:
-        end = Ending(Outcome.CANCELLED, results.cancelled(machine), cleared=progress.cleared)
-    return SearchProgress(candidates=list(current.values()), expected=source, ending=end)
 
 
 class _Driver:

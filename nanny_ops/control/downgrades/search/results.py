@@ -156,11 +156,6 @@ def disturbed(machine: Machine) -> ResultRecord:
     return _aborted(why, _again(machine))
 
 
-def upgraded(machine: Machine) -> ResultRecord:
-    """Return the end of a search that an earlier release started."""
-    return _aborted("the control plane was upgraded", _again(machine))
-
-
 def failed(failure: ResultRecord) -> ResultRecord:
     """Return the end after a step failed or was refused."""
     return failure.replacing(f"{_SEARCH} failed", status="the search stopped before it found the cause")

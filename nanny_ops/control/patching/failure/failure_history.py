@@ -23,11 +23,10 @@ from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import image, status_update, updater
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import stored_symptoms, suspect_ranking
+from nanny_ops.control.patching.failure import suspect_ranking
 from nanny_ops.control.patching.failure.harm import Harm
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, distinct
 from nanny_ops.control.patching.failure.search import reading
-from nanny_ops.control.patching.failure.search import stored as stored_search
 from nanny_ops.control.patching.failure.search.pool import Source
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Clones, Search
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
@@ -308,7 +307,7 @@ def of_target(tx: Tx, order: StoredOrder) -> FailureHistory:
 
 
 def _read(body: dict[str, Any]) -> FailureHistory:
-    return msgspec.convert(stored_symptoms.in_history(stored_search.in_history(body)), FailureHistory)
+    return msgspec.convert(body, FailureHistory)
 
 
 def of_team(tx: Tx, team_id: str) -> dict[TargetId, FailureHistory]:

@@ -15,6 +15,7 @@ from sqlalchemy import Boolean, MetaData, column, inspect, select, table, text
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.db.transaction import Tx
+from nanny_ops.control.migrations import steps as migration_steps
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store import order_store
 from release.archive import unpack
@@ -63,7 +64,7 @@ def migrate_and_show_orders(database: Database) -> dict[str, Any]:
     with database.engine.connect() as connection:
         outcomes = {row.id: row.outcome for row in connection.execute(text("SELECT id, outcome FROM operations"))}
     before = ids_of(database)
-    schema.upgrade(database)
+    migration_steps.upgrade(database)
     assert before <= ids_of(database)
     with database.engine.connect() as connection:
         assert schema.drift(connection) == []

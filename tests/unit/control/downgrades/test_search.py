@@ -3,15 +3,12 @@
 from dataclasses import replace
 from typing import Any
 
-import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
-from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.downgrades.search import driver, failures, trials
-from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.scripts import scripts
@@ -241,19 +238,6 @@ def test_a_candidate_that_somebody_else_installs_invalidates_the_test(node: Node
     node.has["acl"] = 2
     run = show(node, key)
     assert (run["outcome"], run["cleared"], node.has) == ("unknown", [], ALL_NEW)
-
-
-def test_a_search_that_an_earlier_release_left_open_installs_its_update_again(node: Node) -> None:
-    node.monday("openssl")
-    patch, _ = node.downgrade("nginx")["orders"]
-    key = start(node)
-    stored = msgspec.to_builtins(Progress(orders=[patch], step="downgrade", waiting=["nginx", "acl"]))
-    del stored["search"]
-    stored |= {"skipped": [], "is_worse": False}
-    node.write(lambda tx: lifecycle.change(tx, order_store.find(tx, key), result=stored))
-    run = show(node, key)
-    assert (run["outcome"], node.has) == ("unknown", ALL_NEW)
-    assert "because the control plane was upgraded" in run["reason"]
 
 
 def test_plan_lists_no_job_among_the_restarts(node: Node) -> None:

@@ -105,15 +105,6 @@ def test_order_kind_unknown_to_legacy_agents_is_not_sent(kind: str) -> None:
     assert legacy_order.to_legacy({"kind": kind, "id": "x", "status": "pending"}) is None
 
 
-def test_events_that_an_earlier_release_has_stored_name_no_kind(now: datetime) -> None:
-    sent = record(operation(now))
-    assert legacy_order.to_legacy(
-        {name: value for name, value in sent.items() if name != "kind"}
-    ) == legacy_order.to_legacy(sent)
-    kinds = [legacy_order.guess_kind({name: ""}) for name in ("requested_at", "user_prompt", "mode", "release_id")]
-    assert kinds == ["reboot", "investigation", "patch", None]
-
-
 @pytest.mark.parametrize(
     ("asked", "argument"),
     [

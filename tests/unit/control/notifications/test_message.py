@@ -3,13 +3,17 @@
 from functools import partial
 from pathlib import Path
 
+from sqlalchemy import update
+
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.tables.notification import notification_deliveries
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.notifications import message
 from tests.fakes.model import machine_output, resolution
 from tests.unit.control.investigations.site import Model
 from tests.unit.control.investigations.site import Site as Investigations
 from tests.unit.control.maintenance.site import Nodes
+from tests.unit.control.migrations.site import upgrade_from
 from tests.unit.control.notifications.conftest import TEAM, Site
 from tests.unit.control.schedules.site import DAY, ScheduledFleet
 from tests.unit.control.schedules.test_offline_schedule import issue
@@ -126,3 +130,15 @@ def test_a_planned_reboot_is_no_alarm_but_another_node_or_a_later_death_is(site:
     nodes.after()
     emit("node.offline", "pve1")
     assert [item["title"] for item in site.queued()] == ["pve2: node offline", "pve1: node offline"]
+
+
+def test_a_queued_report_without_html_stays_whole_in_a_combined_message(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["digest"])
+    night.start(name="once", window="night")
+    night.run(DAY)
+    (queued,) = site.queued()
+    old = {name: queued[name] for name in ("id", "type", "timestamp", "severity", "title")} | {"body": "One.\nTwo."}
+    night.database.write_now(lambda tx: tx.connection.execute(update(notification_deliveries).values(message=old)))
+    upgrade_from(night.database, "0066")
+    both = [message.Message(**site.queued()[0]), message.sample("mail", night.now)]
+    assert "One.\nTwo." in message.combine(both).body

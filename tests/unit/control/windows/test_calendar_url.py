@@ -20,6 +20,7 @@ from nanny_ops.control.windows import calendar_url, window_service
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.protocol.text.clock import EPOCH, micros
 from tests.unit.control.batch_site import PERSON
+from tests.unit.control.migrations.site import upgrade_from
 from tests.unit.control.schedules.site import ScheduledFleet, window_request
 from tests.unit.control.windows.test_ical_reader import calendar
 
@@ -78,8 +79,18 @@ async def test_a_url_is_encrypted_and_still_fetched(night: ScheduledFleet, url: 
 
 async def test_a_url_of_an_earlier_release_is_encrypted(night: ScheduledFleet, url: str) -> None:
     await save(night, {"url": url})
-    assert (await refreshed(night, url=url, sealed="", note=None)).warnings == []
+    night.database.write_now(lambda tx: tx.connection.execute(update(window_calendars).values(url=url, sealed="")))
+    upgrade_from(night.database, "0066")
     assert not has_secret(night)
+    assert (await refreshed(night, note=None)).warnings == []
+
+
+async def test_an_invalid_url_does_not_stop_the_upgrade(night: ScheduledFleet, url: str) -> None:
+    await save(night, {"url": url})
+    odd = update(window_calendars).values(url="http://a:port/", sealed="")
+    night.database.write_now(lambda tx: tx.connection.execute(odd))
+    upgrade_from(night.database, "0066")
+    assert night.database.read_now(lambda tx: tx.connection.scalar(select(window_calendars.c.url))) == "http://a:port/"
 
 
 async def test_another_key_is_named(night: ScheduledFleet, url: str) -> None:

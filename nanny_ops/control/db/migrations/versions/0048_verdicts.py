@@ -1,4 +1,4 @@
-"""Patch orders and the targets of rollouts get a column for their verdict; ``db/old_verdicts.py`` fills it in."""
+"""Patch orders and the targets of rollouts get a column for their verdict; ``old_verdicts.py`` fills it in."""
 
 import sqlalchemy as sa
 from alembic import op

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from nanny_ops.agent.settings import CONFIG_ENV, load
-from nanny_ops.cli.node.join import access, allowance, cluster, control_plane, installation, join, step
+from nanny_ops.cli.node.join import access, allowance, cluster, control_plane, installation, join, migrations, step
 from nanny_ops.cli.node.join.access import READER, WORKER, Present
 from nanny_ops.cli.node.join.options import add_options
 from nanny_ops.errors import MachineError
@@ -38,7 +38,7 @@ def plan(release: str, folder: Path) -> list[step.Step]:
     present = access.read_present(Pvesh())
     tokens = (access.plan_token(present, user, "pve1", folder / user, lambda _: False) for user in (READER, WORKER))
     steps = [*access.plan_users(present, release), *(one for steps in tokens for one in steps)]
-    return [*steps, *access.plan_revocation(present, "pve1", ["pve2"])]
+    return [*steps, *migrations.plan_revocation(present, "pve1", ["pve2"])]
 
 
 def test_users_roles_and_tokens_are_created_once_and_removed(lab: Lab, tmp_path: Path) -> None:
@@ -138,7 +138,7 @@ def test_the_former_role_stays_until_the_last_older_agent_has_joined_again(lab: 
     step.make(plan("9.2", tmp_path), "")
     assert "VM.Backup" in lab.access.privileges(f"{READER}!node-pve2", "/vms/101")
     assert plan("9.2", tmp_path) == []
-    step.make(list(access.plan_revocation(access.read_present(Pvesh()), "pve2", ["pve1"])), "")
+    step.make(list(migrations.plan_revocation(access.read_present(Pvesh()), "pve2", ["pve1"])), "")
     assert "VM.Backup" not in lab.access.privileges(f"{READER}!node-pve2", "/vms/101")
     assert "NannyOpsDetails" not in lab.access.custom
 
@@ -146,7 +146,7 @@ def test_the_former_role_stays_until_the_last_older_agent_has_joined_again(lab: 
 def test_former_role_is_revoked_only_from_our_own_user() -> None:
     grants = {("/", who, "NannyOpsDetails") for who in (READER, "ada@pve")}
     texts = [
-        one.text for one in access.plan_revocation(Present({"NannyOpsDetails": {"VM.Backup"}}, {}, grants), "a", [])
+        one.text for one in migrations.plan_revocation(Present({"NannyOpsDetails": {"VM.Backup"}}, {}, grants), "a", [])
     ]
     assert [text.partition(";")[0] for text in texts if "Details" in text] == [
         f"Take the role NannyOpsDetails on / from {READER}"

@@ -8,7 +8,6 @@ from itertools import combinations, product
 import msgspec
 import pytest
 
-from nanny_ops.control.patching.failure.search import stored as stored_search
 from nanny_ops.control.patching.failure.search.pool import Evidence, Pool, Version
 from nanny_ops.control.patching.failure.search.state import Clones, Limits, Search
 
@@ -157,14 +156,6 @@ def test_a_clone_that_breaks_with_what_another_has_passed_with_ends_the_clones()
     for has_broken in (False, True):
         search = search.after_clone(pool.without(versions[:2]), has_broken=has_broken)
     assert (search.for_clone, search.blamed) == ([], [])
-
-
-@pytest.mark.parametrize(("withheld", "failures"), [(1, 1), (3, 4)])
-def test_a_search_that_an_earlier_release_has_stored_holds_the_same_versions(withheld: int, failures: int) -> None:
-    versions = updates(5)
-    old = {"blamed": versions[:2], "doubted": versions[1:2], "pool": versions[2:], "has_cause": True, "tries": None}
-    search = msgspec.convert(stored_search.upgraded(old | {"withheld": withheld, "failures": failures}), Search)
-    assert search.held == versions[: 2 + withheld]
 
 
 def test_a_proven_version_that_is_released_and_fails_again_keeps_its_proof() -> None:

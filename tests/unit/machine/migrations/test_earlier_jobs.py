@@ -9,8 +9,8 @@ import pytest
 
 from nanny_ops.machine.interface.verbs import JobPhase, PruneJob, RebootJob
 from nanny_ops.machine.jobs import job
-from nanny_ops.machine.jobs.earlier_jobs import adopt
 from nanny_ops.machine.launch import job_store
+from nanny_ops.machine.migrations.earlier_jobs import adopt
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.system import boot
 from nanny_ops.machine.targets.target_lock import for_job
