@@ -66,8 +66,6 @@ def render() -> str:
     parts.append(_table(_options(program, "nanny-ops")))
     for path, command in every.items():
         about = _sentence(command.help)
-        if usual := reference_only.COMMANDS.get(path.removeprefix("nanny-ops ")):
-            about += f" The usual way is `nanny-ops {usual}`."
         taken = [row for row in options[path] if path in patching and row in shared]
         parts.append(f"\n### {path}\n\n{about}\n\n{_table(row for row in options[path] if row not in taken)}")
         if taken:

@@ -106,20 +106,6 @@ class NounGroup(TyperGroup):
         self.format_commands(ctx, formatter)
         _write_section(self.get_params(ctx), ctx, formatter, "Options")
 
-    def format_commands(self, ctx: Any, formatter: Any) -> None:
-        """Write a line for each command that is taught."""
-        self._hide_second_ways(ctx)
-        super().format_commands(ctx, formatter)
-
-    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
-        """Return the commands that are taught, or the options."""
-        self._hide_second_ways(ctx)
-        return super().shell_complete(ctx, incomplete)
-
-    def _hide_second_ways(self, ctx: Any) -> None:
-        for verb in self.commands.keys() - reference_only.taught_verbs(ctx):
-            self.commands[verb].hidden = True
-
 
 def with_default(
     verb: str,
@@ -178,7 +164,7 @@ def with_default(
             if whole.getvalue().count("\n") <= SCREEN:
                 formatter.buffer = whole.buffer
             elif arguments:
-                formatter.buffer = [*page.buffer, f"\nCommands: {' '.join(reference_only.taught_verbs(ctx))}\n"]
+                formatter.buffer = [*page.buffer, f"\nCommands: {' '.join(self.list_commands(ctx))}\n"]
             else:
                 super().format_help(ctx, formatter)
 

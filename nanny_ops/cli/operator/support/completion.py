@@ -50,12 +50,9 @@ USER = Source("/api/users", ("email",), ("name",))
 OPTIONS: Mapping[str, Source] = {
     "--agent": AGENT,
     **dict.fromkeys(("--guest", "--exclude-guest"), GUEST),
-    **dict.fromkeys(("--vmid", "--exclude-vmid"), VMID),
-    "--exclude-name": GUEST_NAME,
     **dict.fromkeys(("--node", "--exclude-node"), NODE),
     "--cluster": CLUSTER,
     "--backup-storage": STORAGE,
-    "--as-shown": PATCH,
     "--release": RELEASE,
     "--script": SCRIPT,
     "--playbook": PLAYBOOK,

@@ -13,7 +13,7 @@ OPTION_ALIASES: Mapping[str, tuple[str, ...]] = {
     **dict.fromkeys(("select_names", "select_vmids", "select_ranges"), ("--guest",)),
     "hooks": ("--pre-hook", "--post-hook"),
     "max_uses": ("--uses",),
-    "ranges": ("--from", "--vmid"),
+    "ranges": ("--from",),
     "team_id": ("--team", "--to"),
     "user_code": ("CODE",),
     "vars": ("--var", "--vars-file"),

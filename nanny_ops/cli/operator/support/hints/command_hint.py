@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.support.hints import everyday_task, suggestion, vocabulary
-from nanny_ops.cli.operator.support.hints.reference_only import taught_verbs
 from nanny_ops.cli.operator.support.hints.typed_line import PROGRAM, arguments_of, options_of, path_of, quoted, shown
 
 #: The nouns whose verbs may be commands of their own, as in ``guest reboot web1``.
@@ -175,13 +174,13 @@ def for_options(ctx: Any, words: Sequence[str]) -> str:
     if line := suggestion.checked(ctx.find_root(), [*path_of(ctx), *meant]):
         return f"Did you mean {quoted(*line)}?"
     task = everyday_task.find([*path_of(ctx), *words])
-    return f"The commands are: {', '.join(taught_verbs(ctx))}.{task.advice() if task else ''}"
+    return f"The commands are: {', '.join(ctx.command.list_commands(ctx))}.{task.advice() if task else ''}"
 
 
 def other_verbs(ctx: Any, words: Sequence[str]) -> str:
     """Return the verbs of the noun of a context, for words that resemble none; the first may be a name."""
     verbs = ctx.command.list_commands(ctx)
-    listed = f"The commands are: {', '.join(taught_verbs(ctx))}."
+    listed = f"The commands are: {', '.join(ctx.command.list_commands(ctx))}."
     verb = next((verb for verb in ("show", "find") if verb in verbs), "")
     if not verb or words[1:] or words[0].lower() in vocabulary.VERBS:
         task = everyday_task.find([*path_of(ctx), *words])
