@@ -15,7 +15,6 @@ from nanny_ops.agent import settings
 from nanny_ops.cli.node import main as node
 from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.support.command_group import HELP_ALL, entry
-from nanny_ops.cli.operator.support.hints import reference_only
 from nanny_ops.control.manual.table_cell import cell
 from nanny_ops.helper import app as helper
 from nanny_ops.installer import options as installer

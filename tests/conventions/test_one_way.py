@@ -5,26 +5,21 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from nanny_ops.cli.operator.support.hints import reference_only
 from tests.support import cli_commands
 from tests.support.tree import PACKAGE, ROOT
 from tests.support.typed_command import typed
 from tests.support.user_texts import messages, pages
 
 COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
-COMMANDS = "|".join(reference_only.COMMANDS)
-#: ``task run unpin`` is the only command for its job.
+COMMANDS = "patch run|patch watch|rollout start|rollout plan|task run patch|reboot run"
 SECOND_WAYS = re.compile(
-    rf"(?:nanny-ops |['`])(?:{COMMANDS})\b(?! unpin)|^(?:{COMMANDS}) --"
+    rf"(?:nanny-ops |['`])(?:{COMMANDS})\b|^(?:{COMMANDS}) --"
     r"|--(?:vmid|lxc|exclude-vmid|exclude-name)\b|schedule (?:add|change) [^'`\n]*--name\b"
-    r"|patch [^'`\n]*--preview|playbook run [^'`\n]*--check"
+    r"|playbook run [^'`\n]*--check"
     r"|NANNY_OPS_(?:URL|TOKEN|CA_FILE)|NANNYAPI_URL"
 )
-#: The head of the table that shows which safeguards the second ways lack.
-COMPARISON = re.compile(r"(?m)^\| Safeguard \|.*")
 #: Sources that answer somebody who has typed a second way, or whose options belong to other programs.
 EXEMPT = (
-    "cli/operator/patching/patch_run.py",
     "cli/operator/support/hints/vocabulary.py",
     "diagnosis/",
     "installer/",
@@ -33,10 +28,9 @@ EXEMPT = (
 
 def _help() -> Iterator[tuple[str, str]]:
     for path, command in cli_commands.every().items():
-        if path not in reference_only.COMMANDS:
-            yield path, typed(f"{path} --help").stdout
-            if any(getattr(param, "rich_help_panel", None) for param in command.params):
-                yield path, typed(f"{path} --help-all").stdout
+        yield path, typed(f"{path} --help").stdout
+        if any(getattr(param, "rich_help_panel", None) for param in command.params):
+            yield path, typed(f"{path} --help-all").stdout
 
 
 def _advice() -> Iterator[tuple[str, str]]:
@@ -49,7 +43,7 @@ def _advice() -> Iterator[tuple[str, str]]:
 def _task_pages() -> Iterator[tuple[str, str]]:
     for path in (ROOT / "README.md", COLLECTION / "README.md", *sorted(ROOT.glob("docs/*.md"))):
         if path.name != "settings.md":  # a generated reference
-            yield path.name, COMPARISON.sub("", path.read_text())
+            yield path.name, path.read_text()
 
 
 @pytest.mark.parametrize("texts", [_help, _advice, _task_pages])
@@ -57,16 +51,6 @@ def test_no_second_way_is_taught(texts: Callable[[], Iterator[tuple[str, str]]])
     checked = [(where, text) for where, text in texts() if not where.startswith(EXEMPT)]
     found = [f"{where}: {way}" for where, text in checked for way in SECOND_WAYS.findall(text)]
     assert not found, "\n".join(found)
-
-
-@pytest.mark.parametrize("path", reference_only.COMMANDS)
-def test_a_second_way_exists_but_its_group_does_not_list_it(path: str) -> None:
-    noun, _, verb = path.rpartition(" ")
-    listed = typed(f"{noun} --help").stdout.partition("Commands:")[2]
-    verbs = listed.partition("\n")[0].split() or re.findall(r"(?m)^  (\S+)", listed)
-    assert "list" in verbs
-    assert verb not in verbs
-    assert path in cli_commands.every()
 
 
 @pytest.mark.parametrize(

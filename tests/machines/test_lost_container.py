@@ -45,7 +45,7 @@ def test_a_lost_container_returns_at_another_address(tmp_path_factory: pytest.Te
         plane(f"echo a forgotten password | nanny-ops-admin user password --email {EMAIL} --password-stdin")
         back_up(node, plane)
         until(lambda: plane.ask("guest list"), "the inventory", seconds=REPORT, pause=10)
-        plane(f"nanny-ops patch run --guest {GUEST} --apply --watch")
+        plane(f"nanny-ops patch {GUEST} --yes")
         before, patched = (plane(SECRETS), node(TRUSTED)), patches(plane)
         assert len(patched) == 1
 
@@ -75,6 +75,6 @@ def works_again(plane: Shell, mailbox: Mailbox) -> None:
     mailbox.mails.clear()
     plane("nanny-ops notification test me")
     assert mailbox.mails
-    plane(f"nanny-ops patch run --guest {GUEST} --apply --watch")
+    plane(f"nanny-ops patch {GUEST} --yes")
     plane("nanny-ops-admin audit verify; nanny-ops-admin db backup")
     assert plane("find /var/lib/nanny-ops ! -user nanny-ops") == ""

@@ -102,4 +102,4 @@ def test_a_new_lease_is_followed_announced_and_taken_over(tmp_path_factory: pyte
 
         assert f"Its address has changed to {new}" in node("nanny-ops-*/run install")
         assert f'url = "https://{new}:8443"' in node("cat /etc/nanny-ops/agent.toml")
-        plane(f"nanny-ops patch run --guest {GUEST} --apply --watch")
+        plane(f"nanny-ops patch {GUEST} --yes")

@@ -136,7 +136,7 @@ def assert_new_agent_patches(plane: Shell, node: Shell) -> None:
         seconds=REPORT,
         pause=3,
     )
-    plane(f"nanny-ops patch run --guest {SECOND} --apply --protect require-snapshot --watch")
+    plane(f"nanny-ops patch {SECOND} --yes --protect require-snapshot")
     query = "dpkg-query --show --showformat='${Version} ' nanny-demo-lib nanny-demo-web"
     (lib, web), (held, patched) = (node(f"pct exec {vmid} -- {query}").split() for vmid in (FIRST, SECOND))
     assert (patched, held != lib) == (web, True)
@@ -162,7 +162,7 @@ def test_a_release_that_was_set_up_by_hand_is_upgraded(version: str, new: Path, 
         printed = upgrade(plane, plane)
         assert data_of(plane, node) == before
         assert version in node("nanny-agent --version")
-        plane(f"nanny-ops patch run --guest {SECOND} --watch")  # the released agent still works
+        plane(f"nanny-ops patch {SECOND} --dry-run")  # the released agent still works
 
         node(re.findall(r"(?m)^curl .*", printed)[-1] + " --yes")
         after = data_of(plane, node)

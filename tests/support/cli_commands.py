@@ -19,7 +19,7 @@ _OTHER = """
     downgrade enable end-left-behind endorse exclude halt import include
     investigate join key keygen leave login logout make mcp move mute now
     password pause prune reboot recovery-codes refresh release remove rename reopen reset restore resume retire retry
-    revoke rollback run serve sign skip skip-ring start test undo unmute up update upgrade
+    revoke rollback run serve sign skip skip-ring test undo unmute up update upgrade
 """
 READING, OTHER = _READING.split(), _OTHER.split()
 #: These read the files of the machine on which they run, and no control plane.
@@ -31,7 +31,6 @@ ARGUMENTS = {
     "cve show": "CVE-2099-0002",
     "hold show": "demo-shop",
     "window preview": "demo",
-    "rollout plan": "--all --careful",
     "release-upgrade": "db1",
     "playbook show": "facts",
     "user": "--email viewer@example.com",

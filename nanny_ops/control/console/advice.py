@@ -85,7 +85,7 @@ COUNTERPARTS = (
     Counterpart("patch show {}", "The task", "orders/{}", place="under Tasks"),
     Counterpart("patch {}", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
     Counterpart(
-        r"patch (\d+|guest-[0-9a-f-]+) --accept-(?:failure|loss)",
+        r"patch (\d+|guest-[0-9a-f-]+) --accept-failure",
         "Accept the failure…",
         _GUEST + "accept-loss",
         "operator",
@@ -93,7 +93,7 @@ COUNTERPARTS = (
     ),
     # A name may be that of a host, whose failure no page accepts. The search page then shows the command.
     Counterpart(
-        "patch {} --accept-(?:failure|loss)",
+        "patch {} --accept-failure",
         "Accept the failure…",
         _GUEST + "accept-loss",
         "operator",

@@ -146,7 +146,7 @@ def test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updat
     offer(site, HARMFUL, Deb("site-tools", "2", scripts=restart), Deb("site-theme", "2"))
     # The rollback empties the guest's memory, and the tries download again.
     guest.sh("cp -a /run/offered /srv; sed -i s,copy:/run/,copy:/srv/, /etc/apt/sources.list.d/nanny-demo.list")
-    words = ("rollout", "start", "--vmid", str(guest.vmid), "--careful", "--after-failure", "continue", "--json")
+    words = ("patch", str(guest.vmid), "--careful", "--recheck", "0", "--yes", "--no-wait")
     earlier = {row["id"] for row in site.rows("/api/rollouts")}
     code, said = typed(site, "nanny-ops", *words)
     assert code == 0, said

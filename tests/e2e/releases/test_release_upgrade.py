@@ -101,7 +101,7 @@ def test_a_guest_is_upgraded_and_serves_its_data_though_the_agent_is_killed_mean
     until(lambda: "trixie" in sources.read_text() or site.look(order_id)["outcome"], "new sources", seconds=UPGRADE)
     agent.kill()
     agent.start()
-    code, said = typed(site, "patch", "watch", order_id)
+    code, said = typed(site, "task", "watch", order_id)
     order = site.look(order_id)
     assert (code, order["outcome"], order["report"]["watch"]["result"]) == (0, "ok", "healthy"), said[-4000:]
     assert "Setting up php8.4-fpm" in said

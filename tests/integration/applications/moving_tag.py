@@ -71,18 +71,19 @@ def boot(opened: Site, vmid: int, image: Path) -> DockerGuest:
 
 
 def play(opened: AskingSite, guests: list[DockerGuest]) -> dict[str, Any]:
-    registry, chosen = guests[0].registry, [word for guest in guests for word in ("--vmid", str(guest.vmid))]
+    registry, chosen = guests[0].registry, [word for guest in guests for word in ("--guest", str(guest.vmid))]
     registry.push("app:latest", "echo one; exec sleep 9999", other_platform="x", Labels={VERSION: "1.0"})
     for guest in guests:
         guest.sh(f"{REPOSITORY}; {READY}")
         guest.up("shop", COMPOSE)
         opened.await_report(guest.vmid)
     second = registry.push("app:latest", "echo two; exec sleep 9999", other_platform="x", Labels={VERSION: "2.0"})
-    opened.read("patch", "run", *chosen, "--wait")
+    opened.read("patch", *chosen, "--dry-run")
     until(lambda: all(row["newest_version"] for row in opened.read("image", "list")), seconds=2 * START, pause=5)
     seen = {"second": second, "before": opened.read("image", "list")}
     rings = ["--ring", f"name={opened.lab.cluster.guests[guests[0].vmid].name}", "--versions", "tested"]
-    rollout = opened.read("rollout", "start", *chosen, *rings, "--apply", "--protect", "require-snapshot", "--images")
+    options = ["--protect", "require-snapshot", "--images", "--recheck", "0", "--yes", "--no-wait"]
+    rollout = opened.read("patch", *chosen, *rings, *options)
     until(
         lambda: guests[0].sh("docker logs shop-web-1 2>&1 || true") == "two", seconds=2 * START, pause=5
     )  # its watch has yet to end

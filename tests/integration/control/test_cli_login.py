@@ -91,11 +91,12 @@ def test_agents_are_found_by_id_and_by_host_name(call: Call, enrol: Enrol) -> No
     assert twin.client.get(f"/api/agent/{twin.id}").status_code == 403
 
 
-def test_followed_order_prints_its_output_and_package_table(call: Call, enrol: Enrol) -> None:
+def test_followed_order_prints_its_output_and_package_table(call: Call, operator: httpx.Client, enrol: Enrol) -> None:
     machine = enrol(platform="debian")
+    key = order(operator, machine, vmid="100", exclude=["a", "b"], mode="dry-run")["id"]
     worker = threading.Thread(target=_work, args=(machine,))
     worker.start()
-    result = call(patch.app, "run", "--agent", machine.id, "--guest", "100", "--exclude", "a,b", "--watch")
+    result = call(patch.app, "show", key, "--watch")
     worker.join()
     assert result.exit_code == 0, result.output
     assert "Packages that would change" in result.stdout
@@ -137,14 +138,13 @@ def test_an_order_that_ends_badly_is_exit_code_1(call: Call, operator: httpx.Cli
     assert "Guest 100 is stopped." in result.stdout
 
 
-def test_patch_cancel_cancels_an_order(call: Call, enrol: Enrol) -> None:
+def test_patch_cancel_cancels_an_order(call: Call, operator: httpx.Client, enrol: Enrol) -> None:
     machine = enrol(platform="debian")
-    placed = call(patch.app, "run", "--agent", machine.id, "--apply").stdout.strip()
+    placed = order(operator, machine, mode="apply")["id"]
     assert "cancelled" in call(patch.app, "cancel", placed).stdout
     listed = call(patch.app, "list", "--agent", machine.id, "--status", "cancelled", "--mode", "apply", "--json")
     assert ids(listed) == [placed]
     assert isinstance(error(call(patch.app, "log", placed)), NotFound)
-    assert isinstance(error(call(patch.app, "run", "--agent", machine.id, "--guest", "vm-1")), Conflict)
 
 
 def test_scripts_are_added_and_shown(call: Call, tmp_path: Path) -> None:
@@ -159,10 +159,10 @@ def test_scripts_are_added_and_shown(call: Call, tmp_path: Path) -> None:
     assert call(script.app, "add", str(tmp_path / "none.sh")).exit_code != 0
 
 
-def test_patch_run_by_a_viewer_names_the_required_role(viewer: httpx.Client, server: Server, enrol: Enrol) -> None:
+def test_a_patch_by_a_viewer_names_the_required_role(viewer: httpx.Client, server: Server, enrol: Enrol) -> None:
     token = viewer.headers["authorization"].removeprefix("Bearer ")
     env = {"NANNY_URL": server.url, "NANNY_TOKEN": token}
-    words = ["run", "--agent", enrol(platform="debian").id]
+    words = [enrol(platform="debian").id, "--yes"]
     result = CliRunner().invoke(patch.app, words, env=env)
     assert isinstance(error(result), Forbidden)
     assert "operator" in error(result).message
@@ -196,6 +196,12 @@ def test_the_inventory_is_shown(call: Call, guest: tuple[Agent, int, str]) -> No
 
 def test_guest_order_goes_to_the_agent_that_reported_the_guest(call: Call, guest: tuple[Agent, int, str]) -> None:
     machine, vmid, name = guest
-    placed = json.loads(call(patch.app, "run", "--guest", name, "--json").stdout)
+    call(patch.app, name, "--dry-run", "--no-wait")
+
+    def tasks() -> list[dict[str, Any]]:
+        return json.loads(call(patch.app, "list", "--guest", name, "--json").stdout)
+
+    until(lambda: bool(tasks()))
+    (placed,) = tasks()
     assert (placed["agent_id"], placed["target"]) == (machine.id, f"lxc:{vmid}")
-    assert isinstance(error(call(patch.app, "run")), SettingsError)
+    assert isinstance(error(call(patch.app, "now")), SettingsError)

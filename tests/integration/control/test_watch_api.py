@@ -301,7 +301,7 @@ def test_ctrl_c_stops_watching_without_cancelling_the_order(
     token = operator.headers["authorization"].removeprefix("Bearer ")
     env = {"PATH": os.defpath, "HOME": str(tmp_path), "NANNY_URL": server.url, "NANNY_TOKEN": token}
     # Whatever started these tests may have them ignore an interrupt, and a child would inherit that.
-    words = ["env", "--default-signal=INT", Path(sys.executable).parent / "nanny-ops", "patch", "watch", placed]
+    words = ["env", "--default-signal=INT", Path(sys.executable).parent / "nanny-ops", "task", "watch", placed]
     with (tmp_path / "said").open("wb") as said:
         left = subprocess.Popen(words, env=env, stderr=said, stdout=subprocess.DEVNULL)
         try:

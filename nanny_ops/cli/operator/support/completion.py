@@ -30,8 +30,6 @@ class Source:
 
 AGENT = Source("/api/agents", ("hostname", "agent_id"), ("status", "version"))
 GUEST = Source("/api/proxmox/guests", ("name", "vmid"), ("vmid", "name", "kind", "node", "status"))
-VMID = Source("/api/proxmox/guests", ("vmid",), ("name", "kind", "node", "status"))
-GUEST_NAME = Source("/api/proxmox/guests", ("name",), ("vmid", "kind", "node"), "name")
 NODE = Source("/api/proxmox/nodes", ("name",), ("cluster_name", "status"))
 CLUSTER = Source("/api/proxmox/clusters", ("cluster_name",), ("status",))
 STORAGE = Source("/api/proxmox/storages", ("name",), ("kind", "node"))

@@ -89,6 +89,8 @@ def _find_command(command: Any, words: Sequence[str]) -> Any:
     for word in words:
         if hasattr(command, "list_commands") and word in command.list_commands(None):
             command = command.get_command(None, word)
+    if hasattr(command, "implied_verb"):  # as in 'patch web1'
+        return command.get_command(None, command.implied_verb([]))
     return command
 
 

@@ -123,7 +123,7 @@ tzdata   1.0   2027a  no""",
     ),
     "rolled back": (
         ROLLED_BACK,
-        "",
+        "--after-failure wait",
         """\
 110 shop on n1: rolled back after a failed update
   Status:     restored to the snapshot from before the patch
@@ -150,7 +150,7 @@ Details: nanny-ops patch show ORDER""",
                 )
             },
         },
-        "--rehearse",
+        "--rehearse --after-failure wait",
         """\
 110 shop on n1: the update failed in a rehearsal on a clone; nothing was changed
   Status:     unchanged: the updates broke a clone, and were not installed on the guest
@@ -189,7 +189,7 @@ def test_patch_prints_each_fact_of_its_result_once(sim: SimulatedFleet, case: st
 
 def test_patch_show_begins_with_the_order_and_keeps_the_lines_of_a_saved_log(sim: SimulatedFleet) -> None:
     vars(sim.machines["shop"]).update(ROLLED_BACK)
-    command = run("patch shop --yes").stdout.splitlines()[-1].removeprefix("Details: nanny-ops ")
+    command = run("patch shop --yes --after-failure wait").stdout.splitlines()[-1].removeprefix("Details: nanny-ops ")
     shown = run(command).stdout
     (why,) = [row["why"] for row in json.loads(run("updates --json").stdout) if row["name"] == "shop"]
     assert why.endswith("Its last patch was rolled back: shop.service has failed.")
@@ -241,12 +241,12 @@ def test_headline_and_exit_code_of_a_patch_follow_its_verdict(
 
 
 def test_patch_takes_several_guests_and_exits_with_the_worst_code(fleet: TestClient, sim: SimulatedFleet) -> None:
-    sim.machines["shop"].outcome = "rolled_back"
-    done = run("patch shop wiki 110", "y\n")
+    sim.machines["wiki"].outcome = "rolled_back"
+    done = run("patch shop wiki 110 --after-failure wait", "y\n")
     assert "Patch 110 shop on n1 and 111 wiki on n1 now?" in done.stderr
-    assert (done.exit_code, sorted(job.machine.name for job in sim.jobs)) == (14, ["shop", "wiki"])
+    assert (done.exit_code, [job.machine.name for job in sim.jobs if job.kind == "apply"]) == (14, ["shop", "wiki"])
     ends = [line for line in done.stdout.splitlines() if line[:3].isdigit()]
-    assert ends == ["110 shop on n1: rolled back after a failed update", "111 wiki on n1: 1 update installed"]
+    assert ends == ["110 shop on n1: 1 update installed", "111 wiki on n1: rolled back after a failed update"]
     assert [item["state"] for item in fleet.get("/api/rollouts").json()["items"]] == ["completed"]
     assert [row["name"] for row in json.loads(run("patch shop,wiki --dry-run --json").stdout)] == ["shop", "wiki"]
 
@@ -291,15 +291,15 @@ def test_a_lost_connection_is_no_success(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 @pytest.mark.parametrize(
-    ("line", "kind"),
-    [("shop --dry-run", "dry-run"), ("shop --yes --no-reboot", "apply"), ("n1 --yes", "apply")],
+    ("line", "kind", "code"),
+    [("shop --dry-run", "dry-run", 0), ("shop --yes --no-reboot", "apply", 9), ("n1 --yes", "apply", 9)],
 )
 def test_patch_does_not_reboot_on_dry_run_with_no_reboot_or_for_a_node(
-    sim: SimulatedFleet, line: str, kind: str
+    sim: SimulatedFleet, line: str, kind: str, code: int
 ) -> None:
     for machine in sim.machines.values():
         machine.reboot_required = True
-    assert run(f"patch {line}").exit_code == 0
+    assert run(f"patch {line}").exit_code == code, "a pending reboot needs attention"
     assert [(job.machine.name, job.kind) for job in sim.jobs] == [(line.split()[0], kind)]
 
 
@@ -390,21 +390,26 @@ def test_updates_lists_without_a_verb() -> None:
     assert run("updates list --json").stdout == listed
 
 
-def test_a_rollout_answers_with_its_state_its_failures_and_the_next_command(sim: SimulatedFleet) -> None:
+def test_a_rollout_answers_with_its_state_its_failures_and_the_next_command(
+    fleet: TestClient, sim: SimulatedFleet
+) -> None:
     def said(line: str) -> str:
         return re.sub(r"rollout-[0-9a-f-]+", "ID", run(f"rollout {line}").stdout)
 
+    def start(name: str, guest: str) -> None:
+        body = {"name": name, "select": {"names": [guest]}, "policy": {"mode": "apply"}, "after_failure": "wait"}
+        fleet.post("/api/rollouts", json=body | {"recheck_minutes": 0}).raise_for_status()
+
     vars(sim.machines["shop"]).update(ROLLED_BACK)
-    assert (
-        said("start May --careful --name shop")
-        == "ID is waiting: 1 pending.\nFollow it: nanny-ops rollout show ID --watch\n"
-    )
+    start("May", "shop")
+    said("pause May")
+    assert said("resume May").splitlines()[-1] == "Follow it: nanny-ops rollout show ID --watch"
     state, cause, command, *_ = said("show May --watch").splitlines()[-7:]
     assert (state, command) == ("May is halted: 1 failed.", "Continue: nanny-ops rollout retry ID")
     assert "Cause: shop 2.0" in cause
     assert said("abort May") == "ID is aborted: 1 failed.\n  Aborted by op@example.com.\n"
-    assert said("start June --careful --name wiki --watch").splitlines() == [
-        "ID has started.",
+    start("June", "wiki")
+    assert said("show June --watch").splitlines() == [
         "running: Ring canary: 1 running.",
         "June is completed: 1 succeeded.",
         "Report: nanny-ops report ID",

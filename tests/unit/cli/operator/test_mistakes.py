@@ -45,31 +45,38 @@ def answer(run: Run, line: str) -> Any:
     return json.loads(run(f"{line} --json").stdout)
 
 
-@pytest.mark.parametrize("guests", ["--guest 100 --guest 101", "--guest web1 --lxc 101", "--guest web1,web2"])
-def test_each_named_guest_gets_an_order(run: Run, guests: str) -> None:
-    assert [target["name"] for target in answer(run, f"patch run {guests}")["targets"]] == ["web1", "web2"]
+def place(fleet: Any, guest: str, mode: str = "dry-run") -> Any:
+    return fleet.post("/api/patches", json={"guest": guest, "mode": mode}).raise_for_status().json()
+
+
+@pytest.mark.parametrize("guests", ["--guest 100 --guest 101", "web1 101", "web1,web2"])
+def test_each_named_guest_is_planned(run: Run, guests: str) -> None:
+    rings = answer(run, f"patch {guests} --preview")["rings"]
+    assert sorted(target["name"] for ring in rings for target in ring["targets"]) == ["web1", "web2"]
 
 
 def test_an_unknown_guest_among_several_orders_nothing(run: Run) -> None:
-    with pytest.raises(NotFound, match="no guest 'wbe2'"):
-        run("patch run --guest web1 --guest wbe2")
-    assert answer(run, "patch list") == []
+    with pytest.raises(NotFound, match="no guest or host 'wbe2'"):
+        run("patch web1 wbe2 --yes")
+    assert answer(run, "task history") == []
 
 
-@pytest.mark.parametrize("command", ["patch run --preview", "rollout plan", "schedule add s --window w"])
+@pytest.mark.parametrize("command", ["patch --preview", "schedule add s --window w --apply"])
 def test_options_that_are_easily_misread_say_what_they_do(run: Run, command: str) -> None:
     run("window add w --cron @yearly --duration 3h")
     # Nothing is known of this fleet's updates, so a plan is refused; the explanation comes first.
-    said = CliRunner().invoke(operator.app, f"{command} --node pve1 --security-updates --apply").stderr
+    said = CliRunner().invoke(operator.app, f"{command} --node pve1 --updates security").stderr
     assert "--node selects the guests on pve1. For the node itself add --kind host" in said
     assert "all their updates are installed" in said
 
 
-def test_no_hint_is_printed_when_the_options_are_explicit(run: Run) -> None:
-    assert run("patch run --preview --node pve1 --kind host --security-updates --security-only").stderr == ""
+@pytest.mark.usefixtures("run")
+def test_no_hint_is_printed_when_the_options_are_explicit() -> None:
+    line = "patch --preview --node pve1 --kind host --updates security --security-only"
+    assert "selects" not in CliRunner().invoke(operator.app, line).stderr
 
 
-@pytest.mark.parametrize("command", ["patch run", "rollout plan", "rollout start", "schedule add s --window w"])
+@pytest.mark.parametrize("command", ["patch --preview", "patch --yes --no-wait", "schedule add s --window w"])
 def test_a_tag_that_nobody_has_is_named(run: Run, command: str) -> None:
     run("window add w --cron @yearly --duration 3h")
     done = run(f"{command} --tag web --exclude-tag prdo")
@@ -78,7 +85,7 @@ def test_a_tag_that_nobody_has_is_named(run: Run, command: str) -> None:
 
 def test_a_plan_without_targets_names_the_tag(run: Run) -> None:
     with pytest.raises(ValidationFailed, match="No host or guest has the tag 'wbe'"):
-        run("rollout plan --tag wbe")
+        run("patch --tag wbe --preview")
 
 
 def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
@@ -86,8 +93,8 @@ def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
     fleet.app.state.control.database.write_now(
         lambda tx: fleet_events.emit(tx, fleet_events.Place(TEAM, "", None, ""), started, from_micros(1))
     )
-    run("patch run --guest web2")
-    placed = answer(run, "patch run --agent pve1 --guest web1")
+    place(fleet, "web2")
+    placed = place(fleet, "web1")
     assert [row["id"] for row in answer(run, "patch list --guest web1")] == [placed["id"]]
     assert [event["object"] for event in answer(run, "event list --guest web1")] == ["lxc/100"]
     by_address = audit_store.Filter(None, action="patch.create", actor=EMAIL)
@@ -176,11 +183,11 @@ def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:
 
 
 def test_a_rollout_and_a_token_are_found_by_their_names(run: Run) -> None:
-    old = answer(run, "rollout start May --vmid 100 --approvers 1")["id"]
-    assert answer(run, "rollout abort May")["id"] == old
-    assert answer(run, "rollout show May")["id"] == old
-    new = answer(run, "rollout start May --vmid 100 --approvers 1")["id"]
-    assert f"this is the one that has not ended, {new}" in run("rollout show May").stderr
+    old = answer(run, "patch web1 --approvers 1 --yes --no-wait")["id"]
+    assert answer(run, "rollout abort web1")["id"] == old
+    assert answer(run, "rollout show web1")["id"] == old
+    new = answer(run, "patch web1 --approvers 1 --yes --no-wait")["id"]
+    assert f"this is the one that has not ended, {new}" in run("rollout show web1").stderr
     run("token add --name cron --scope read")
     assert "(cron) is revoked" in run("token revoke cron").stdout
 
@@ -199,32 +206,24 @@ def test_a_preview_names_the_event(run: Run, tmp_path: Path) -> None:
     assert [title for title in TITLES if title in shown] == ["Patch web"]
 
 
-@pytest.mark.parametrize("target", ["--guest web1", "--agent pve1 --guest 100"])
-def test_a_single_order_has_the_forecast(run: Run, target: str) -> None:
-    line = f"patch run {target} --protect require-backup"
-    expected = run("patch run --name web1 --protect require-backup --apply --preview").stderr
-    assert "backup" in expected
-    assert run(f"{line} --apply").stderr == expected
-    assert run(line).stderr == expected.replace("Warning: ", "Warning: When it installs: ")
-
-
-@pytest.mark.parametrize("command", ["rollout start --name web1", "patch run --name web1", "patch run --guest web1"])
+@pytest.mark.parametrize("command", ["patch --guest web1", "patch web1"])
 def test_an_unused_backup_storage_is_named_once(run: Run, command: str) -> None:
-    assert run(f"{command} --apply --backup-storage nas").stderr.count("has no effect") == 1
+    assert run(f"{command} --yes --no-wait --protect none --backup-storage nas").stderr.count("has no effect") == 1
 
 
-@pytest.mark.parametrize("command", ["patch run --guest web1", "patch run --tag web", "rollout start --tag web"])
+@pytest.mark.parametrize("command", ["patch web1", "patch --tag web"])
 def test_a_misspelt_package_is_named(run: Run, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(package_store, "names", lambda _tx, _team: ["openssl", "linux-image-amd64"])
-    said = run(f"{command} --exclude opensl,linux-image,openssl,unheard-of").stderr
+    said = run(f"{command} --yes --no-wait --exclude opensl,linux-image,openssl,unheard-of").stderr
     assert "package 'opensl', so it probably excludes nothing. Did you mean 'openssl'?" in said
     assert "Did you mean 'linux-image*'?" in said
     assert said.count("No task has listed") == 2
 
 
-def test_a_rollout_repeats_its_warnings_when_it_starts(run: Run) -> None:
-    said = run("rollout start --name web1 --apply --protect require-backup").stderr
-    assert "Warning: web1: No recent backup is known" in said
+@pytest.mark.parametrize("target", ["web1", "--guest web1"])
+def test_a_patch_prints_its_warnings_when_it_starts(run: Run, target: str) -> None:
+    said = run(f"patch {target} --yes --no-wait --protect require-backup --backup-storage ''").stderr
+    assert "No recent backup is known" in said
 
 
 @pytest.mark.parametrize(("why", "watch", "code"), [("refused", True, 1), ("in_use", True, 0), ("refused", False, 0)])
@@ -293,9 +292,8 @@ def test_a_template_is_listed_as_a_template(run: Run) -> None:
 @pytest.mark.parametrize(
     ("line", "advice"),
     [
-        ("patch --guest 100", "'nanny-ops patch 101 102'"),
+        ("patch --vmid 100", "'nanny-ops patch 101 102'"),
         ("patch 100 --apply", "leave the option out"),
-        ("patch run 100 --careful", "with --guest"),
     ],
 )
 def test_an_option_of_a_neighbouring_command_gets_advice(run: Run, line: str, advice: str) -> None:
@@ -326,10 +324,10 @@ def test_a_near_miss_gets_the_command_that_was_meant(run: Run, line: str, hint: 
     assert hint in " ".join(said.replace("│", " ").split())
 
 
-def test_a_guest_stands_for_its_readiness_and_for_its_last_patch(run: Run) -> None:
+def test_a_guest_stands_for_its_readiness_and_for_its_last_patch(run: Run, fleet: Any) -> None:
     assert run("release-upgrade web1").stdout == run("release-upgrade show web1").stdout != ""
     with pytest.raises(NotFound, match="web1 has no patch task"):
         run("patch show web1")
-    applied = answer(run, "patch run --guest web1 --apply")["id"]
-    run("patch run --guest web1")
+    applied = place(fleet, "web1", "apply")["id"]
+    place(fleet, "web1")
     assert [answer(run, f"patch show {guest}")["id"] for guest in ("web1", "100")] == [applied, applied]

@@ -9,7 +9,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.fleet import status
-from nanny_ops.cli.operator.patching import order, patch_now, patch_run
+from nanny_ops.cli.operator.patching import order, patch_now
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -32,7 +32,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
             yield "", {}
 
     monkeypatch.setattr(Client, "watch", watch)
-    for module in (status, patch_now, patch_run, schedule):
+    for module in (status, patch_now, schedule):
         monkeypatch.setattr(module, "connect", order.connect)
     return simulated
 
@@ -74,20 +74,42 @@ def test_a_dry_run_or_a_no_installs_nothing(sim: TroubledFleet) -> None:
 
 @pytest.mark.parametrize(
     "options",
-    ["--careful", "shop --all", "--tag ''", "--all --quiet", "shop --yes --quiet", "--all --accept-failure"],
+    [
+        "--careful",
+        "shop --all",
+        "--os debian --tag ''",
+        "--cve CVE-2099-0001",
+        "--tag ''",
+        "--all --quiet",
+        "shop --no-reboot --reboot always",
+        "--all --accept-failure",
+    ],
 )
 def test_options_that_do_not_go_together_are_refused(options: str) -> None:
     assert type(run(f"patch {options}").exception) is SettingsError
 
 
-@pytest.mark.parametrize("selection", ["--guest shop", "--all"])
-def test_the_released_cron_line_keeps_its_exit_code_and_names_a_broken_guest(
-    sim: TroubledFleet, selection: str
-) -> None:
+def test_a_named_guest_that_was_rolled_back_gets_the_other_updates_and_fails_the_command(sim: TroubledFleet) -> None:
+    sim.publish("libssl")
+    sim.publish("shop-app", breaks=("shop",))
+    done = run("patch shop --yes")
+    assert (done.exit_code, sim.begun("apply")) == (14, ["shop", "shop"]), done.output
+    assert "rolled back, then updated" in done.stdout
+    assert "shop-app" in done.stdout.partition("Held:")[2]
+
+
+@pytest.mark.parametrize("options", ["", "--protect none", "--probe none", "--rollback never"])
+def test_a_quiet_patch_of_a_named_guest_is_silent_if_it_succeeds(sim: TroubledFleet, options: str) -> None:
+    sim.publish("libssl")
+    done = run(f"patch blog --yes --quiet {options}")
+    assert (done.exit_code, done.output, sim.begun("apply")) == (0, "", ["blog"])
+
+
+def test_a_quiet_patch_fails_for_a_named_guest_that_an_earlier_patch_broke(sim: TroubledFleet) -> None:
     sim.leave("shop", "needs_repair")
-    done = run(f"patch run {selection} --careful --wait --quiet")
-    assert done.exit_code == 0
-    assert "needs repair" in done.stderr
+    done = run("patch shop --yes --quiet")
+    assert done.exit_code != 0
+    assert done.output
 
 
 def test_a_watched_schedule_names_a_broken_guest(sim: TroubledFleet, fleet: TestClient) -> None:

@@ -80,7 +80,7 @@ def test_a_button_finds_its_guest(console: TestClient) -> None:
     assert console.get(advice.button_for("snapshot rollback nanny-gone").url).url.path == "/console/search"
 
 
-@pytest.mark.parametrize("command", ["nanny-agent trust", "nanny-ops patch run", "nanny-ops patch 101 --repair"])
+@pytest.mark.parametrize("command", ["nanny-agent trust", "nanny-ops patch --all", "nanny-ops patch 101 --repair"])
 def test_what_no_page_does_stays_a_command(command: str) -> None:
     assert list(advice.parts(f"Run '{command}'.")) == [advice.Part("Run ", command=command), advice.Part(".")]
 

@@ -32,6 +32,7 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.condition import ConditionState
 from nanny_ops.protocol.regression import CRASHED
 from nanny_ops.protocol.text import printed_command
+from tests.support.bare import bare
 from tests.support.typed_command import said, typed
 from tests.unit.control import batch_site
 from tests.unit.control.downgrades import site
@@ -343,7 +344,8 @@ def test_the_mail_on_a_held_version_releases_it(admin: Admin) -> None:
 @pytest.mark.parametrize(("verb", "state"), [("abort", "aborted"), ("resume", "completed")])
 def test_a_halted_rollout_goes_on_by_its_printed_commands(admin: Admin, verb: str, state: str) -> None:
     admin.node.breaks_at_night = True
-    typed("rollout start May --apply --name web1")
+    body = bare({"name": "May", "select": {"names": ["web1"]}, "policy": {"mode": "apply"}})
+    admin.node.http.post("/api/rollouts", json=body).raise_for_status()
     admin.node.work()
     # The stream of a halted rollout stays open, and the test's client only returns whole answers.
     admin.monkeypatch.setattr(AnnouncingClient, "watch", lambda *_: [("status", {})])

@@ -49,12 +49,12 @@ STORIES = {
         cve disable; supply add small --type node --currency EUR --monthly-rate 1; supply remove <supply_options>
     """,
     "orders": """
-        snapshot prune --keep 0; task cancel <operations>; patch run --guest web1 --apply; patch cancel <operations>
-        patch release <operations>; patch run --all --apply; patch batch cancel <patch_batches>
+        snapshot prune --keep 0; task cancel <operations>; patch web1 --yes --no-wait; patch cancel <operations>
+        patch release <operations>; rollout abort <rollouts>
         reboot web1 --yes --no-wait; task cancel <operations>
-        task run reboot pve1; task cancel <operations>; rollout start all --all --apply
+        task run reboot pve1; task cancel <operations>; patch --all --yes --no-wait
         rollout pause <rollouts>; rollout resume <rollouts>; rollout skip-ring <rollouts>
-        rollout start again --all --apply; rollout abort <rollouts>
+        patch --all --yes --no-wait; rollout abort <rollouts>
     """,
     "access": """
         token add --name ci --scope read; token revoke <tokens>; enrollment-token add --name new

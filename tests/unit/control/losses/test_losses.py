@@ -296,9 +296,7 @@ def test_the_admin_of_a_team_sees_only_the_copies_of_its_own_accounts(site: Site
     assert admin.post(f"/api/saved-copies/{ids['own@example.com']}/restore", headers=headers).status_code == 200
 
 
-@pytest.mark.parametrize(
-    "line", ["agent revoke pve1 --yes", "reboot pve1 -y --no-wait", "patch run --all --yes --apply"]
-)
+@pytest.mark.parametrize("line", ["agent revoke pve1 --yes", "reboot pve1 -y --no-wait"])
 def test_a_command_without_a_question_accepts_yes(site: Site, line: str) -> None:
     done = site.run(line)
     assert done.exit_code == 0
@@ -315,7 +313,12 @@ def test_a_prune_by_age_and_count_says_that_either_limit_removes(site: Site) -> 
 
 def test_a_dry_run_and_a_refused_command_name_no_loss(site: Site) -> None:
     site.add_snapshot()
-    for line in ("snapshot prune --keep 0 --dry-run", "patch run --all", "schedule remove none", "team remove default"):
+    for line in (
+        "snapshot prune --keep 0 --dry-run",
+        "patch --all --dry-run --no-wait",
+        "schedule remove none",
+        "team remove default",
+    ):
         site.run(line)
         assert site.named == [], line
 

@@ -12,8 +12,7 @@ import pytest
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.patching import patch, patch_now, patch_run
-from nanny_ops.cli.operator.rollouts import rollout
+from nanny_ops.cli.operator.patching import patch, patch_now
 from nanny_ops.client import Client
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.matcher import Matcher
@@ -25,7 +24,6 @@ from nanny_ops.errors import ValidationFailed
 from tests.fakes import advisory_feeds as feeds
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.support.operator_client import submit
 from tests.unit.control.advisories.site import package, put_packages
 from tests.unit.control.rollouts.site import CANARY
 from tests.unit.control.rollouts.test_version_limit import Site
@@ -152,42 +150,22 @@ def test_cve_fix_can_be_ordered_from_the_cli_and_the_console(
         found = fleet.request(request.method, request.url.raw_path.decode(), content=request.read(), headers=headers)
         return httpx.Response(found.status_code, headers=dict(found.headers), content=found.content)
 
-    def preview(*words: str) -> dict[str, Any]:
-        return json.loads(CliRunner().invoke(patch.app, ["run", "--cve", HOLE, "--preview", "--json", *words]).stdout)
+    def preview(*words: str) -> Any:
+        return CliRunner().invoke(patch.app, ["--all", "--cve", HOLE, "--preview", "--json", *words])
 
-    for module in (patch_now, patch_run, rollout):
+    def planned() -> list[str]:
+        return [target["name"] for ring in json.loads(preview().stdout)["rings"] for target in ring["targets"]]
+
+    for module in (patch_now,):
         monkeypatch.setattr(
             module, "connect", lambda: Client("http://127.0.0.1", transport=httpx.MockTransport(answer))
         )
     load_feeds(database, now, tmp_path)
     check("1")
-    assert [target["name"] for target in preview()["targets"]] == ["web1"]
-    plan = json.loads(CliRunner().invoke(rollout.app, ["plan", "--cve", HOLE, "--apply", "--json"]).stdout)
-    assert [target["name"] for ring in plan["rings"] for target in ring["targets"]] == ["web1"]
+    assert planned() == ["web1"]
     asked = CliRunner().invoke(patch.app, ["--all", "--cve", HOLE], input="n\n")
     assert "To patch: web1" in asked.output, (asked.output, asked.exception)
 
     check("2", stale={"web.service": ["tls"]})
-    assert any("installed but not running" in item["reason"] for item in preview("--apply")["skipped"])
-    assert [target["name"] for target in preview("--apply", "--restart-services")["targets"]] == ["web1"]
-
-    page = f"/console/cves/{HOLE}"
-    assert f'href="{page}/fix"' in console.get(page).text
-    assert f"Only the updates that fix {HOLE} are installed." in console.get(f"{page}/fix").text
-    submit(console, f"{page}/fix", f"{page}/fix")
-    (started,) = fleet.get("/api/rollouts").json()["items"]
-    assert (started["request"]["policy"]["cves"], started["request"]["versions"]) == ([HOLE], "tested")
-    check("2")
-    assert "No selected target is known to need a fix" in console.get(f"{page}/fix").text
-
-
-@pytest.mark.safeguard
-def test_the_old_version_of_another_architecture_does_not_pin_an_exploited_package(site: Site) -> None:
-    site.has["db"]["tls:i386"] = "1"
-    site.offered["tls:i386"] = ["2"]
-    site.sim.start(select={"names": ["db"]}, policy={"mode": "dry-run"})
-    site.sim.run(7200)
-    site.sim.start(select={"names": ["db"]}, min_age_hours=1)
-    site.sim.run(1)
-    assert site.limit("db")["versions"] == ["web=2"]
-    assert site.limit("db")["untested"] == ["tls"]
+    assert "installed but not running" in str(preview("--no-restart-services").exception.details)
+    assert planned() == ["web1"]

@@ -11,7 +11,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.cli.operator.fleet import guest_exclusion, status, updates
 from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import hold, order, patch_now
-from nanny_ops.cli.operator.rollouts.rollout_terms import Terms
+from nanny_ops.cli.operator.patching.run_options import NAMES
 from nanny_ops.cli.operator.schedules import exclusion_list, schedule
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.client import Client
@@ -208,7 +208,7 @@ def test_only_unset_ends_an_exclusion(
 
 
 def test_every_option_that_excludes_adds_to_its_list() -> None:
-    assert {name for name in vars(Terms()) if "exclude" in name or "except" in name} == set(exclusion_list.LISTS)
+    assert {name for name in NAMES if "exclude" in name or "except" in name} == set(exclusion_list.LISTS)
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ __all__ = ["run"]
 
 
 def test_a_task_is_listed_shown_and_cancelled(run: Run) -> None:
-    task_id = answer(run, "patch run --guest web1")["id"]
+    task_id = answer(run, "task run reboot --guest web1")["id"]
     assert [row["id"] for row in answer(run, "task history")] == [task_id]
     assert answer(run, f"task show {task_id[:12]}") == answer(run, f"task show {task_id}")
     run(f"task cancel {task_id}")
@@ -20,7 +20,7 @@ def test_a_task_is_listed_shown_and_cancelled(run: Run) -> None:
 
 
 def test_task_list_keeps_listing_only_proxmox_tasks(run: Run) -> None:
-    answer(run, "patch run --guest web1")
+    answer(run, "task run reboot --guest web1")
     assert answer(run, "task list") == []
     assert "'nanny-ops task history'" in CliRunner().invoke(main.app, "task list", prog_name="nanny-ops").stderr
 
@@ -34,6 +34,6 @@ def test_unknown_task_names_both_lists(run: Run) -> None:
 def test_only_a_terminal_gets_the_new_heading(
     run: Run, monkeypatch: pytest.MonkeyPatch, is_terminal: bool, heading: str
 ) -> None:
-    answer(run, "patch run --guest web1")
+    answer(run, "task run reboot --guest web1")
     monkeypatch.setattr(table, "is_window", lambda: is_terminal)
     assert run("task history").stdout.removeprefix("\x1b[1m").split()[0] == heading

@@ -1,36 +1,34 @@
 """``nanny-ops rollout`` against the app."""
 
-import json
-
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.patching.run_options import parse_ring
 from nanny_ops.cli.operator.rollouts import rollout
 from nanny_ops.errors import SettingsError
+from tests.unit.cli.operator.test_mistakes import Run, answer, run
+
+__all__ = ["run"]
 
 
-def run(line: str, answer: str = "", code: int = 0) -> str:
-    result = CliRunner().invoke(rollout.app, line, input=answer)
-    assert result.exit_code == code, (result.output, result.exception)
-    return result.stdout
+def test_preview_start_approve_abort(run: Run) -> None:
+    def said(line: str, reply: str = "", code: int = 0) -> str:
+        result = CliRunner().invoke(rollout.app, line, input=reply)
+        assert result.exit_code == code, (result.output, result.exception)
+        return result.stdout
 
-
-@pytest.mark.usefixtures("order_command")
-def test_plan_start_approve_abort(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rollout, "connect", order.connect)
-    options = "--tag web --apply --ring name=web1,bake=1h --approvers 1"
-    assert "Ring web1: 4 at a time, 0 may fail, bakes 1 h" in run(f"plan {options}")
-    digest = json.loads(run(f"plan {options} --json"))["hash"]
-    key = json.loads(run(f"start May {options} --plan {digest} --json"))["id"]
-    assert digest[:12] in run(f"approve {key}", "n\n", code=1)
-    assert "May" in run("list --state awaiting_approval")
-    assert digest[:12] in run(f"show {key}")
-    assert "1 running" in run(f"approve {key}", "y\n")
-    assert "Ring web1: 4 at a time" not in run(f"show {key}")
-    assert "Aborted by" in run(f"abort {key}")
-    assert run(f"targets {key}").count("skipped") == 2
+    line, ring = "patch --tag web --ring name=web1,bake=1h,concurrency=4 --approvers 1", "Ring web1: 4 at a time"
+    assert f"{ring}, 0 may fail, bakes 1 h" in run(f"{line} --preview").stdout
+    digest = answer(run, f"{line} --preview")["hash"]
+    assert answer(run, "rollout list") == []
+    key = answer(run, f"{line} --plan {digest} --yes --no-wait")["id"]
+    assert digest[:12] in said(f"approve {key}", "n\n", code=1)
+    assert "tag web" in said("list --state awaiting_approval")
+    assert digest[:12] in said(f"show {key}")
+    assert "1 running" in said(f"approve {key}", "y\n")
+    assert ring not in said(f"show {key}")
+    assert "Aborted by" in said(f"abort {key}")
+    assert said(f"targets {key}").count("skipped") == 2
 
 
 def test_parse_ring_reads_options_and_rejects_invalid_ones() -> None:

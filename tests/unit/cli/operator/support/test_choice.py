@@ -14,7 +14,7 @@ from nanny_ops.cli.operator.main import app
         ("patch list --status runing", "Did you mean 'running'?"),
         ("patch list --mode dry", "Did you mean 'dry-run'?"),
         ("investigation list --outcome okay", "Did you mean 'ok'?"),
-        ("patch run --all --kind lxc,kvm", "'kvm' is not one of host, lxc, qemu."),
+        ("patch --all --kind lxc,kvm", "'kvm' is not one of host, lxc, qemu."),
         ("snapshot list --state mad", "Did you mean 'made'?"),
         ("updates list --support end", "Did you mean 'ended'?"),
         ("playbook runs --status x", "'x' is not one of pending"),

@@ -58,11 +58,9 @@ def test_help_fits_a_screen(words: tuple[str, ...]) -> None:
 
 
 def test_the_whole_help_has_every_option() -> None:
-    short, whole = (
-        CliRunner().invoke(operator.app, ["patch", "run", word]).output for word in ("--help", "--help-all")
-    )
+    short, whole = (CliRunner().invoke(operator.app, ["patch", word]).output for word in ("--help", "--help-all"))
     assert "In a pool or" not in short
-    assert "--pool" in short
+    assert "--security-only" in short
     assert "In a pool or" in whole
 
 

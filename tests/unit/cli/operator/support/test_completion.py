@@ -94,7 +94,7 @@ def ask_program(line: str, url: str, program: Sequence[str | Path] = (PROGRAM,))
         ("nanny-ops guest show 10", ["101", "102"]),
         ("nanny-ops agent show p", ["pve1"]),
         ("nanny-ops patch show op", ["op-1234"]),
-        ("nanny-ops patch run --agent pve1 --guest w", ["web1"]),
+        ("nanny-ops patch now --exclude-guest w", ["web1"]),
         ("nanny-ops task show UPID:pve1:0", ["0001:vzdump"]),  # bash has taken the rest for words of their own
         ("nanny-ops script add ", [":files"]),
         ("nanny-ops nothing show ", []),
@@ -108,7 +108,7 @@ def test_bash_completes_commands_and_options(line: str, found: list[str], comple
     ("line", "taught", "other"),
     [
         ("patch ", "web1", "run"),
-        ("patch --", "--dry-run", "--preview"),
+        ("patch --", "--dry-run", "--apply"),
         ("reboot ", "web1", "run"),
         ("rollout ", "show", "start"),
         ("schedule add week --", "--guest", "--name"),

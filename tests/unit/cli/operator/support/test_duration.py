@@ -29,10 +29,10 @@ def test_each_length_of_time_is_a_duration() -> None:
 @pytest.mark.parametrize(
     ("line", "name", "value"),
     [
-        ("patch run --timeout 1h30m", "timeout", 5400),
-        ("patch run --timeout 90", "timeout", 90),
-        ("patch run --backup-max-age 2d", "backup_max_age", 48),
-        ("patch run --backup-max-age 12", "backup_max_age", 12),
+        ("patch now --timeout 1h30m", "timeout", 5400),
+        ("patch now --timeout 90", "timeout", 90),
+        ("patch now --backup-max-age 2d", "backup_max_age", 48),
+        ("patch now --backup-max-age 12", "backup_max_age", 12),
         ("token add --name=a --days 2", "lifetime", 172_800),
         ("token add --name=a --days 12h", "lifetime", 43_200),
         ("enrollment-token add --name=a --expires-in 2", "lifetime", 7200),
@@ -55,9 +55,9 @@ def test_invalid_duration_error_shows_valid_forms(text: str, refusal: str) -> No
 
 
 def test_the_help_writes_a_default_as_it_is_typed() -> None:
-    command = COMMANDS["nanny-ops patch run"]
-    option = next(param for param in command.params if param.name == "timeout")
-    assert entry(option, typer.Context(command))[1].endswith("[default: 1h]")
+    command = COMMANDS["nanny-ops guest list"]
+    option = next(param for param in command.params if param.name == "every")
+    assert entry(option, typer.Context(command))[1].endswith("[default: 5s]")
 
 
 def test_agent_settings_accept_duration_strings(tmp_path: Path) -> None:

@@ -88,7 +88,7 @@ def test_yes_is_ignored_where_nothing_is_asked_but_not_as_a_value(run: Run) -> N
     [
         ("hold add demo-shop --reason r", "hold remove demo-shp", "demo-shop"),
         ("window add night --cron @yearly --duration 3h", "window show nihgt", "night"),
-        ("rollout start spring --vmid 100 --approvers 1", "rollout show sprnig", "spring"),
+        ("patch web1 --approvers 1 --yes --no-wait", "rollout show wbe1", "web1"),
     ],
 )
 def test_a_misspelt_name_gets_the_right_one(run: Run, made: str, line: str, name: str) -> None:

@@ -15,10 +15,10 @@ from nanny_ops.cli.operator.support.option_name import with_option_names
         ("token add --name x --days 9", "expires_in", "--days: "),
         ("token add --name x --minutes 9", "expires_in", "--minutes: "),
         ("enrollment-token add --name x --from y", "ranges.0", "--from 'y': "),
-        ("patch run --agent a --backup-max-age 5", "backup_max_age_hours", "--backup-max-age: "),
-        ("patch run --all --exclude-name a", "exclude.names.0", "--exclude-name 'a': "),
-        ("patch run --all --timeout 5", "order.timeout_seconds", "--timeout: "),
-        ("patch run --agent a --pre-hook x", "hooks.0.script_id", "--pre-hook: "),
+        ("patch now a --backup-max-age 5", "policy.backup_max_age_hours", "--backup-max-age: "),
+        ("patch now --all --exclude-guest a", "exclude.names.0", "--exclude-guest 'a': "),
+        ("patch --all --timeout 5", "policy.timeout_seconds", "--timeout: "),
+        ("patch a --pre-hook x", "policy.hooks.0.script_id", "--pre-hook: "),
         ("guest exclude a --until friday", "expires_at", "--until: "),
         ("guest exclude a --until=friday", "expires_at", "--until: "),
         ("hold add a --host b", "agent_id", "--host: "),
@@ -39,7 +39,7 @@ def test_messages_without_a_known_field_are_unchanged() -> None:
 
 
 def test_a_field_within_a_message_becomes_its_option() -> None:
-    command, words = typer.main.get_command(operator.app), ["patch", "run", "--agent", "x"]
+    command, words = typer.main.get_command(operator.app), ["patch", "x"]
     told = "No built-in script supports this target; choose one with script_id."
     assert (
         with_option_names(told, {}, words, command)

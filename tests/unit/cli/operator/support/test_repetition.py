@@ -57,8 +57,8 @@ def test_each_option_of_agent_and_helper_collects_or_refuses_a_second_value(
 
 
 def test_the_same_value_twice_loses_nothing() -> None:
-    words = ["--apply", "--apply", "--timeout", "5", "--timeout=5", "--script-args", "--dry-run"]
-    assert COMMANDS["nanny-ops patch run"].make_context("run", words).params["timeout"] == 5
+    words = ["--repair", "--repair", "--timeout", "5", "--timeout=5", "--script-args", "--dry-run"]
+    assert COMMANDS["nanny-ops patch now"].make_context("now", words).params["timeout"] == 5
     parsed: argparse.Namespace = node.build_parser().parse_args(["status", "--config", "a", "--config", "a"])
     assert parsed.config == "a"
 
