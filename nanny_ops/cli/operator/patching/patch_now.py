@@ -27,6 +27,7 @@ from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shorten
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
 from nanny_ops.protocol.logic import plan_words
+from nanny_ops.protocol.logic.way_back import NO_PROTECTION
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
@@ -256,11 +257,12 @@ def _patch_unattended(client: Client, _targets: list[Target], request: dict[str,
             if rollout.reason != shown and not manner.quiet:
                 print_lines([rollout.reason], err=True)
         report = client.report(rollout.id)
+    has_failed = report.needs_attention or rollout.state != "completed"
     if manner.as_json:
         show_one(asdict(report), as_json=True)
-    elif report.needs_attention or not manner.quiet:
+    elif has_failed or not manner.quiet:
         show_report(report, client.url)
-    return exit_codes.FAILED if report.needs_attention else exit_codes.DONE
+    return exit_codes.FAILED if has_failed else exit_codes.DONE
 
 
 def _start(client: Client, request: dict[str, Any], manner: _Manner) -> Rollout | None:
@@ -307,7 +309,8 @@ def _confirm(question: str, *, yes: bool) -> None:
 
 def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
     """Print what is peculiar to this plan; before a question, also the updates and whether a reboot may follow."""
-    lines = [*(plan_words.outline(plan) if asks else ()), *plan_words.exceptions(plan)]
+    lines = [NO_PROTECTION] if target.guest and plan.request.policy.protect == "none" else []
+    lines += [*(plan_words.outline(plan) if asks else ()), *plan_words.exceptions(plan)]
     lines += _how_to_install(plan)
     if target.guest is None:
         lines.append(f"To move the guests away and reboot a node, use 'nanny-ops node patch {target.name}'.")

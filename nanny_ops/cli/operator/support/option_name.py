@@ -68,8 +68,8 @@ def candidates(field: str) -> Iterator[str]:
             if name.endswith(end):
                 yield "--" + name.removesuffix(end).replace("_", "-")
                 yield name.removesuffix(end).upper()
-    if parts:
-        yield from OPTION_ALIASES.get(parts[0], ())
+    for part in parts[:-1]:
+        yield from OPTION_ALIASES.get(part, ())
 
 
 def names(command: Any, words: Sequence[str] = ()) -> dict[str, str]:

@@ -21,7 +21,7 @@ __all__ = ["run"]
     ],
 )
 def test_guests_are_selected_by_name_or_vmid(run: Run, options: str, names: set[str]) -> None:
-    plan = answer(run, f"patch {options} --preview")
+    plan = answer(run, f"patch {options} --dry-run --preview")
     assert {target["name"] for ring in plan["rings"] for target in ring["targets"]} == names
 
 

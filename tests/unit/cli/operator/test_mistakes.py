@@ -51,7 +51,7 @@ def place(fleet: Any, guest: str, mode: str = "dry-run") -> Any:
 
 @pytest.mark.parametrize("guests", ["--guest 100 --guest 101", "web1 101", "web1,web2"])
 def test_each_named_guest_is_planned(run: Run, guests: str) -> None:
-    rings = answer(run, f"patch {guests} --preview")["rings"]
+    rings = answer(run, f"patch {guests} --dry-run --preview")["rings"]
     assert sorted(target["name"] for ring in rings for target in ring["targets"]) == ["web1", "web2"]
 
 

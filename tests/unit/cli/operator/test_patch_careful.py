@@ -123,7 +123,7 @@ def test_a_watched_schedule_names_a_broken_guest(sim: TroubledFleet, fleet: Test
 
 @pytest.mark.usefixtures("sim")
 def test_an_unprotected_schedule_is_marked_in_each_list(fleet: TestClient) -> None:
-    bare = {"careful": False, "policy": {"mode": "apply"}}
+    bare = {"policy": {"mode": "apply", "protect": "none"}}
     for body in (
         {"name": "careful", "time": "tue 02:00"},
         {"name": "hosts", "time": "wed 02:00", "select": {"kinds": ["host"]}, **bare},

@@ -58,7 +58,7 @@ def test_options_become_fields() -> None:
 @pytest.mark.parametrize(
     ("words", "fields"),
     [
-        ("web1 web2", {"policy": {}, "careful": True, "by_hand": True}),
+        ("web1", {"policy": {}, "careful": True, "by_hand": True}),
         ("web1 --no-reboot", {"policy": {}, "careful": True, "by_hand": True, "reboot": "never"}),
         ("web1 --careful", {"policy": {}, "careful": True}),
         ("web1 --approvers 1", {"policy": {}, "careful": True, "approvers": 1}),
