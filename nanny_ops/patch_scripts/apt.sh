@@ -6,6 +6,7 @@
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256] [--fixes=a,b]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #          [--download-only | --no-refresh] [--put-back] [--node=a,b] [--replacements=install|leave]
+#          [--distribution-only]
 #          [--save-packages[=KIB]] [--save-seconds=N] [--downgrade=NAME=FROM=TO=SHA256,...] [--downgrade-step=NAME,...]
 #
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
@@ -36,6 +37,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/profile.sh"
 . "${0%/*}/versions.sh"
 . "${0%/*}/node.sh"
+. "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
 . "${0%/*}/apt_get.sh"
@@ -204,6 +206,7 @@ report_missing_repositories
 find_replacements
 # A full upgrade might remove packages to get around a barred version.
 if bar_for_node; then simulated_all=false dist_upgrade=false; fi
+if bar_vendors; then simulated_all=false dist_upgrade=false; fi
 
 round=0
 while limited_plan; do

@@ -16,12 +16,12 @@
 
 # Print name and origin for each upgrade of a plan: distribution, proxmox, backport, vendor, other_release or unknown.
 update_origins() { # plan; $work/policy has the output of apt-cache policy
-    awk -v OFS='\t' -v number="$(release VERSION_ID)" -v codenames=" $(release VERSION_CODENAME) $(release UBUNTU_CODENAME) " '
+    awk -v OFS='\t' -v id="$(release ID | grep . || echo linux)" -v number="$(release VERSION_ID)" -v codenames=" $(release VERSION_CODENAME) $(release UBUNTU_CODENAME) " '
         function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
         function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
         function of_repository(    codename, is_proxmox) {
             is_proxmox = value("o") == "Proxmox" && tolower(value("l") file) !~ /ceph/
-            if (!is_proxmox && value("o") !~ /^(Debian|Ubuntu(ESM(Apps)?)?|Devuan|Raspbian)( Backports)?$/) return "vendor"
+            if (!is_proxmox && tolower(value("o")) != id && value("o") !~ /^(Debian|Ubuntu(ESM(Apps)?)?|Devuan|Raspbian)( Backports)?$/) return "vendor"
             if ((value("a") value("n")) ~ /-backports/) return "backport"
             codename = value("n"); sub(/-.*/, "", codename)
             if (number == "" || codename == "") return "unknown"

@@ -103,6 +103,7 @@ report_left() {
         "$work/upgradable" >"$work/left"
     report_limit "$work/plan" "$work/before"
     report_left_for_node kept_back
+    ! $distribution_only || report_left_vendors
     with_obstacles | notes left name old_version version why security: needs removes
     [ -s "$work/only" ] || return 0
     cut -f 1 "$work/left" | cat - "$work/names" >"$work/reported"

@@ -10,6 +10,7 @@ SHARED = (
     "common.sh", "proxy.sh", "room.sh", "services.sh", "inventory.sh", "versions.sh", "steps.sh", "cause.sh", "rpm.sh",
     "profile.sh", "next_boot.sh", "boot_loader.sh", "boot_report.sh", "downloads.sh", "node.sh", "runtime.sh",
     "init_scripts.sh", "boot_devices.sh", "coverage.sh", "loaded_code.sh", "other_release.sh", "boot_network.sh",
+    "vendors.sh",
 )  # fmt: skip
 PARTS = "apt_*.sh"
 #: Lists the services of a target without systemd; the health check needs it too.

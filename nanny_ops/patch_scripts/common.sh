@@ -156,10 +156,12 @@ restart_services=false restart_except='' restart_also='' reboot_rule=never known
 # These need a script that sets "can_limit" or "can_rate"; their lists are separated by commas.
 limited=false versions='' untested='' if_gone=skip if_untested=skip fixes=''
 
+distribution_only=false
 further_option() { # option, value; false if this script does not have it
     case $1:${can_limit:-false}:${can_rate:-false} in
         --inventory:*) known_inventory=${2:-none} ;;
         --restart-except:*) restart_except="$restart_except $(printf '%s' "$2" | tr ',' ' ')" ;;
+        --distribution-only:*) ${can_leave_vendors:-false} && distribution_only=true ;;
         --node:*) node_limits="$node_limits,$2" ;;
         --restart-also:*) restart_also="$restart_also,$2" ;;
         --reboot:*)

@@ -30,6 +30,7 @@ lock_words='another copy is running|waiting for process with pid|failed to obtai
 . "${0%/*}/profile.sh"
 . "${0%/*}/versions.sh"
 . "${0%/*}/node.sh"
+. "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
 . "${0%/*}/steps.sh"
@@ -65,6 +66,7 @@ dnf_() { # dnf with the common options; the private folders of a dry run are in 
 if $five; then skip=False unfiltered='--setopt=disable_excludes=*'; else skip=True unfiltered=--disableexcludes=all; fi
 disabled='' none_enabled=false
 exclude_for_node
+exclude_vendors
 exclude_by_option
 
 # dnf's cached indexes may be of any age, so they are always refreshed once.

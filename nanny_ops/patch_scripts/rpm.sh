@@ -289,7 +289,7 @@ choose() {
 why_left() {
     bare=$1
     case $bare in *.i?86 | *."$native") bare=${bare%.*} ;; esac
-    if is_excluded "$1"; then echo excluded; return; fi
+    if is_excluded "$1" && ! grep -q -s -x -F -e "$bare" "$work/from-vendors"; then echo excluded; return; fi
     if grep -q -x -F -e "$1" "$work/modified"; then echo conffile; return; fi
     if ! grep -q -x -F -e "$1" -e "$bare" "$work/skipped"; then
         while read -r pattern; do

@@ -258,6 +258,7 @@ finish() { # exit code, what was not done; prints the final output
 
 carry_out() { # arguments for perform
     report_left_for_node excluded
+    ! $distribution_only || report_left_vendors
     report_node_risks "$work/plan"
     report_major_versions "$work/plan"
     check_room "$work/plan"

@@ -29,6 +29,7 @@ lock_words='another app is currently holding the yum lock|existing lock .*anothe
 . "${0%/*}/init_scripts.sh"
 . "${0%/*}/profile.sh"
 . "${0%/*}/node.sh"
+. "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
 . "${0%/*}/steps.sh"
@@ -53,6 +54,7 @@ if $dry_run; then
     private="--setopt=cachedir=$work/cache --setopt=logfile=$work/log/yum.log --setopt=persistdir=$work/state"
 fi
 exclude_for_node
+exclude_vendors
 exclude_by_option
 disabled='' none_enabled=false
 yum_() { # yum with the common options; the private folders of a dry run are in $private

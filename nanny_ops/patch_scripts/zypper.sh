@@ -30,6 +30,7 @@ lock_words='system management is locked'
 . "${0%/*}/init_scripts.sh"
 . "${0%/*}/profile.sh"
 . "${0%/*}/node.sh"
+. "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
 . "${0%/*}/steps.sh"
@@ -82,6 +83,7 @@ lock_out() { # print locks for the names on stdin, in the format of the locks fi
 }
 if [ -r "$locks" ]; then cat "$locks"; fi >"$work/locks"
 exclude_for_node
+exclude_vendors
 lock_out <"$work/exclude" >>"$work/locks"
 sed -n 's/^solvable_name: *//p' "$locks" >"$work/locked" 2>/dev/null
 

@@ -35,6 +35,7 @@ WHY_LEFT = {
     "watchtower_label": "its label com.centurylinklabs.watchtower.enable says so",
     "monitor_only": "its label com.centurylinklabs.watchtower.monitor-only says so",
     "outside_data": "it has data outside the snapshot",
+    "unprotected": "the guest has no snapshot or backup",
     "exception": "held",
     "suspect": "held after a failure or rollback",
     "untested": "no canary runs this image",

@@ -61,7 +61,8 @@ class RemainingPackage:
     old_version: Name = ""
     version: Name = ""
     #: held, pinned, kept_back, phased, excluded, exception, conffile, not_selected, not_security, security_unknown,
-    #: not_fetched, failed, not_upgradable, untested, tested_gone, newer_than_tested, too_new, node or downgraded.
+    #: not_fetched, failed, not_upgradable, untested, tested_gone, newer_than_tested, too_new, node, unprotected or
+    #: downgraded.
     why: Word = ""
     #: The reason of an exception, or what keeps it back; added by the control plane.
     reason: Sentence = ""

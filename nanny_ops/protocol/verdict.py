@@ -315,6 +315,14 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     "left_for_node": _code(
         "warning", "waiting for a node update", "pending", "some updates would not work on this node"
     ),
+    "vendor_updates_left": _code(
+        "warning",
+        "waiting for a snapshot or backup",
+        "pending",
+        "updates from vendors were skipped, because the guest has no snapshot or backup",
+        "add a backup storage with enough space; to install them without a rollback, run "
+        "`nanny-ops patch GUEST --protect none`",
+    ),
     "replacement_left": _code(
         "warning",
         "waiting for a package removal",

@@ -63,6 +63,15 @@ error("it is not configured")
 SPEC
 rpmbuild -bb --define '_topdir /root/failing' /root/failing.spec >/dev/null 2>&1
 cp /root/failing/RPMS/noarch/*.rpm /srv/rpm/noarch; rm -r /srv/rpm/repodata; createrepo_c -q /srv/rpm"""
+#: Installs a part of the base system and a vendor's package, and offers a newer version of the latter.
+VENDOR = """mkdir -p /root/vendor; cd /root/vendor
+build() {
+    printf '%s\\n' "Name: $1" "Version: $2" "$3" 'Release: 1' 'Summary: s' 'License: MIT' 'BuildArch: noarch' >one.spec
+    printf '%s\\n' %description s %files >>one.spec
+    rpmbuild -bb --define '_topdir /root/vendor' one.spec >/dev/null 2>&1
+}
+build filesystem 1 ''; build wiki 1 'Vendor: Wiki'; rpm -i RPMS/noarch/*.rpm; build wiki 2 'Vendor: Wiki'
+cp RPMS/noarch/wiki-2-*.rpm /srv/rpm/noarch; rm -r /srv/rpm/repodata; createrepo_c -q /srv/rpm"""
 #: A service of a system without systemd.
 INIT_SCRIPT = """#!/bin/sh
 [ "$1" = restart ] || { kill -0 "$(cat /run/nap.pid)"; exit; }
@@ -555,3 +564,12 @@ def test_point_releases_rolling_distributions_and_vendors_are_installed_without_
         said.stdout
     )
     assert foreign.shell("grep VERSION_ID /etc/os-release").stdout.decode() == f"VERSION_ID={new}\n"
+
+
+@pytest.mark.parametrize("manager", [one for one in MANAGERS if one.name != "pacman"], ids=lambda manager: manager.name)
+def test_distribution_only_leaves_the_updates_of_another_vendor(make: Make, manager: Manager) -> None:
+    foreign = make(manager)
+    foreign.shell(VENDOR)
+    said = foreign.patch("--distribution-only")
+    assert (said.code, said.changes, said.left["wiki"]) == (0, ALL, "unprotected"), said.stdout
+    assert foreign.patch().changes == {"wiki": ("1-1", "2-1")}

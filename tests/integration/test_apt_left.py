@@ -129,3 +129,18 @@ def test_the_proxy_of_the_target_is_used_and_named(root: Root) -> None:
     assert "Could not connect to 127.0.0.1:9" in root.said
     assert root.said.endswith("The proxy settings of /etc/profile.d/proxy.sh were used.")
     assert "secret" not in root.said
+
+
+def test_distribution_only_leaves_the_updates_of_vendors_and_installs_the_others(root: Root) -> None:
+    install(root, *(Deb(name, "1.0-1") for name in ("tls", "tool", "wiki", "web", "frozen")))
+    offer(root, security=[Deb("tls", "1.0-1+deb12u1")], main=[Deb("tool", "1.1-1"), Deb("web", "1.2-1")])
+    publish(root, "vendor", [Deb(name, "2.0-1") for name in ("wiki", "web", "frozen")])
+    code, changed, notes = root.patch("--distribution-only", "--exclude=frozen")
+    assert (code, changed) == (0, ["tls", "tool"]), root.said
+    left = {one.name: (one.version, one.why) for one in notes.left}
+    assert left == {"wiki": ("2.0-1", "unprotected"), "web": ("2.0-1", "unprotected"), "frozen": ("2.0-1", "excluded")}
+    assert {one.why for one in root.patch("--distribution-only", "--only=tool")[2].left} == {
+        "not_selected",
+        "not_upgradable",
+    }
+    assert root.patch("--exclude=frozen")[:2] == (0, ["web", "wiki"])

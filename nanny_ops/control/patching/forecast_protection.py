@@ -35,7 +35,8 @@ FUSE = (
 NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
 NO_BACKUP_OUTSIDE = "No recent backup outside the guest itself is known, and it has no other storage for a new one."
 FREE_ROOM = "The guest has snapshots of earlier patches; 'nanny-ops snapshot prune' frees their space."
-UNPROTECTED, NOT_PATCHED = "The guest is patched without a snapshot or backup.", "The guest is not patched."
+UNPROTECTED = "The guest is patched without a snapshot or backup, and gets only its distribution's updates."
+NOT_PATCHED = "The guest is not patched."
 
 
 @dataclass(frozen=True)

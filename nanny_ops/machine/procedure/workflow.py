@@ -32,6 +32,7 @@ from nanny_ops.machine.procedure import (
     restarts,
     rollback,
     script_record,
+    unprotected,
 )
 from nanny_ops.machine.procedure.applications import listing, update
 from nanny_ops.machine.procedure.downgrade import (
@@ -493,7 +494,7 @@ def script_options(context: JobContext) -> list[str]:
     """Return the options that the job itself gives its script. Raises StepFailed, OSError."""
     if context.plan.downgrade is not None:
         return ordered.begin(context, context.plan.downgrade)
-    sources = (repair_options, saving.options, replacements.options, restarts.options)
+    sources = (repair_options, saving.options, replacements.options, unprotected.options, restarts.options)
     return [option for source in sources for option in source(context)]
 
 

@@ -41,7 +41,7 @@ _LEFT_AS_ASKED = frozenset(
 #: Reasons for which the image of a service is left that need somebody to act.
 _IMAGE_TROUBLE = frozenset(
     {"files_missing", "files_differ", "files_unread", "no_compose", "outside_data", "major_version", "no_room"}
-    | {"not_pulled", "failed", "not_reached", "untested", "age_unknown", "not_kept", "damaged"}
+    | {"not_pulled", "failed", "not_reached", "untested", "age_unknown", "not_kept", "damaged", "unprotected"}
 )
 _INSTALLED = frozenset({*GOOD, Outcome.PARTIAL})
 #: Ends of a guest that turns out to be left alone.
@@ -449,10 +449,12 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     stale = [service.name for service in report.stale if service.why in {"failed", "still_stale"}]
     if stale and not _was_rebooted(facts):
         yield _reason("restart_required", names=stale)
-    left = report.left
-    if report.cautions_of(LEFT_FOR_NODE):  # these have a reason of their own, and so has what needs them
-        waiting = {package.name for package in left if package.why == "node"}
-        left = [package for package in left if package.name not in waiting and waiting.isdisjoint(package.needs)]
+    if of_vendors := [package.name for package in report.left if package.why == "unprotected"]:
+        yield _reason("vendor_updates_left", names=of_vendors)
+    waiting = set(of_vendors)  # these have a reason of their own, and so has what needs them
+    if report.cautions_of(LEFT_FOR_NODE):
+        waiting |= {package.name for package in report.left if package.why == "node"}
+    left = [package for package in report.left if package.name not in waiting and waiting.isdisjoint(package.needs)]
     if fixes := [package for package in left if package.security and package.why != "not_selected"]:
         holds = "; ".join(f"{package.name} is held: {package.reason}" for package in fixes if package.reason)
         yield _reason("security_updates_left", holds.replace(".; ", "; "), (package.name for package in fixes))

@@ -208,7 +208,8 @@ def _nothing(report: PatchReport) -> str:
         return "no update was found for the installed release"
     if report.cautions_of(REPOSITORY_MISSING):
         return "no update was found in the configured repositories"
-    if report.cautions_of(LEFT_FOR_NODE) or report.cautions_of(REPLACEMENT_LEFT):
+    needs_protection = any(package.why == "unprotected" for package in report.left)
+    if needs_protection or report.cautions_of(LEFT_FOR_NODE) or report.cautions_of(REPLACEMENT_LEFT):
         return "no update can be installed"
     has_held_package = any(package.why in ("exception", "held", "pinned") for package in report.left)
     if has_held_package or any(image.why == "suspect" for image in report.images):

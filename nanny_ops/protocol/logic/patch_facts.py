@@ -117,6 +117,7 @@ WHY_SKIPPED = {
     "newer_than_tested": "newer than the tested version",
     "too_new": "below the minimum age",
     "node": "too new for the node",
+    "unprotected": "not from the distribution, and the guest has no snapshot or backup",
 }
 #: The reasons for a skipped application that the health result does not report.
 _QUIET = WHY_NOT_UPDATED.keys() - TROUBLE - {"current", "only_packages"}

@@ -41,7 +41,7 @@ from nanny_ops.protocol.verdict import LEVELS, PASSED, TargetVerdict
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 #: The reasons of a verdict that account for pending security updates.
-FIXES_LEFT = ("security_updates_left", "left_for_node")
+FIXES_LEFT = ("security_updates_left", "left_for_node", "vendor_updates_left")
 #: The reasons that name packages which a patch has left.
 _LEFT = ("security_updates_left", "updates_withheld")
 #: Why a patch leaves the suspect of another target: it is held, or the canary has gone without it.

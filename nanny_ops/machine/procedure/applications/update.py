@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure import unprotected
 from nanny_ops.machine.procedure.applications import (
     addresses,
     aftercare,
@@ -58,8 +59,10 @@ def pull_images(context: JobContext) -> str:
 
 def recreate(context: JobContext) -> None:
     """Give the containers their new images, unless that step has ended already; :func:`failure` tells how it went."""
-    works = context.journal.facts.image_work
     was_begun = context.journal.begun(RECREATE)
+    if context.job.images is not None and not was_begun and unprotected.applies(context):
+        _leave_unprotected(context, context.job.images)
+    works = context.journal.facts.image_work
     if not works or context.journal.ended(RECREATE) is not None or (context.cancelled and not was_begun):
         return
     if not was_begun:
@@ -73,6 +76,15 @@ def recreate(context: JobContext) -> None:
             return
         context.remember(containers_before=before)
     context.attempt(RECREATE, lambda: _recreate(context, works, was_begun=was_begun))
+
+
+def _leave_unprotected(context: JobContext, plan: ImagePlan) -> None:
+    """Keep only the work for projects that the admin has named for an update without a rollback."""
+    facts = context.journal.facts
+    if others := [work for work in facts.image_work if work.project not in plan.accepted]:
+        left = [replace(item, why="unprotected") for item in _updates(others)]
+        accepted = [work for work in facts.image_work if work.project in plan.accepted]
+        context.remember(image_work=accepted, images_left=[*left, *facts.images_left])
 
 
 def _patiently(context: JobContext, read: Callable[[], T]) -> T:

@@ -61,6 +61,11 @@ def test_an_order_that_never_began_has_changed_nothing(outcome: str, level: str)
         (order(0, "nothing_to_do", cautions=[Caution(code="repository_missing", text="x")]), ["repository_missing"]),
         (order(cautions=[Caution(code="other_release", text="x")]), ["other_release"]),
         (order(cautions=[Caution(code="replacement_left", package="app", text="x")]), ["replacement_left"]),
+        (order(left=[RemainingPackage(name="wiki", why="unprotected")]), ["vendor_updates_left"]),
+        (
+            order(0, "nothing_to_do", left=[RemainingPackage(name="wiki", why="unprotected", security=True)]),
+            ["vendor_updates_left"],
+        ),
         (order(cautions=[Caution(code="major_version", text="x")]), []),
         (
             order(
