@@ -81,11 +81,11 @@ effective_pins() {
 }
 # Print each pattern of the file with "pinned" if apt keeps all of its packages at their versions, else with "unpinned".
 effective_holds() (
-    held=$(held_packages) || exit
+    on_hold=$(held_packages) || exit
     # shellcheck disable=SC2046 # names hold no blanks
-    [ -z "$held" ] || priorities=$(apt-cache -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= ${lists:+"-o=Dir::State::lists=$lists"} \
-        policy $(printf '%s\n' "$held" | cut -d ' ' -f 1 | sort -u)) || exit
-    { read_held | sed 's/^/@file /' && printf '%s\n' "${held:+$priorities}" && printf '%s\n' "$held" | sed 's/^./@held &/' &&
+    [ -z "$on_hold" ] || priorities=$(apt-cache -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= ${lists:+"-o=Dir::State::lists=$lists"} \
+        policy $(printf '%s\n' "$on_hold" | cut -d ' ' -f 1 | sort -u)) || exit
+    { read_held | sed 's/^/@file /' && printf '%s\n' "${on_hold:+$priorities}" && printf '%s\n' "$on_hold" | sed 's/^./@held &/' &&
         hold_patterns | sed 's/^/@hold /'; } | awk '
         $1 == "@file" { written[$2, $3] = 1 }
         NF == 1 { name = $1; sub(/:$/, "", name) }
@@ -166,8 +166,8 @@ To keep the system's own updates from installing these versions, use 'apt-mark h
 # nothing can be checked.
 write_safe_pins() (
     given=$(cat)
-    held=$(held_packages) || exit
-    requested=$({ printf '%s\n' "$given" && printf '%s\n' "$held" | cut -d ' ' -f 1,2; } | awk 'NF == 2' | sort -u)
+    on_hold=$(held_packages) || exit
+    requested=$({ printf '%s\n' "$given" && printf '%s\n' "$on_hold" | cut -d ' ' -f 1,2; } | awk 'NF == 2' | sort -u)
     [ -z "$requested" ] || prepare_trial || exit
     while [ -n "$requested" ] && ! add_protective_pins; do
         if [ -z "$lost" ]; then unchecked="'apt-get -s dist-upgrade' fails"; break; fi
