@@ -33,7 +33,7 @@ Take = Callable[[HostAgent, SystemMetrics, bytes], Awaitable[None]]
 
 
 class Translator(Protocol):
-    """Translates for older agents; see :mod:`nanny_ops.control.legacy`."""
+    """Translates for NannyAgent; see :mod:`nanny_ops.control.legacy`."""
 
     def is_older_agent(self, caller: object) -> bool:
         """Return whether a caller needs the translation."""
@@ -48,7 +48,7 @@ class Translator(Protocol):
         """Return a report of Proxmox VE with the current field names."""
 
     def observe_uptimes(self, tx: Tx, uptimes: Uptimes) -> None:
-        """Take the uptimes of a report as the results of reboots, which older agents do not send."""
+        """Take the uptimes of a report as the results of reboots, which NannyAgent does not send."""
 
     def greeting(self, client_id: str) -> bytes:
         """Return the first event of a stream."""

@@ -106,7 +106,7 @@ class Project:
     reason: Sentence = ""
     services: Annotated[list[Service], MaxLen(MAX_SERVICES)] = field(default_factory=list)
     outside: Annotated[list[OutsideData], MaxLen(MAX_ITEMS)] = field(default_factory=list)
-    #: Whether Portainer has started it; agents before 0.7.0 do not say.
+    #: Whether Portainer has started it; false if unknown.
     in_portainer: bool = False
 
 
@@ -133,7 +133,7 @@ class ImageUpdate:
     digest: Digest = ""
     image_id: Digest = ""
     old_image_id: Digest = ""
-    #: The digest by which the image that ran can be pulled again; agents before 0.8.0 do not say.
+    #: The digest by which the image that ran can be pulled again; empty if unknown.
     old_digest: Digest = ""
     #: The versions of the image that ran and of the new one, and the link to the release notes, if labels have them.
     old_version: Word = ""

@@ -3,11 +3,11 @@
 from dataclasses import dataclass, field, replace
 from typing import Literal, Unpack
 
-from nanny_ops.protocol import held_text, record_text
+from nanny_ops.protocol import held_text
 from nanny_ops.protocol.result_record import LABELS, Facts, FieldName, ResultRecord
 from nanny_ops.protocol.search import HeldVersion
 from nanny_ops.protocol.text import phrases
-from nanny_ops.protocol.verdict import MAIN_FIELDS, Breakage, cause_text
+from nanny_ops.protocol.verdict import Breakage, cause_text
 
 #: ``works``: no patch has left it broken, whether it runs or not. ``needs_repair``: it has lost a function.
 #: ``given_up``: it works, but schedules leave it out, since each patch was rolled back. ``unknown``: no check has shown
@@ -93,7 +93,7 @@ class Story:
     is_brief: bool = False
     #: The search for the faulty update that is running, or in which the admin's own test has failed.
     search_id: str = ""
-    #: The same as labelled fields. Null from a control plane before 0.9.0, and in the events that it stored.
+    #: The same as labelled fields. Null in events that were stored without it.
     record: ResultRecord | None = None
 
     def as_record(self) -> ResultRecord:
@@ -160,26 +160,6 @@ class Story:
     def held_names(self) -> str:
         """Return the first few held versions, and the number of the others."""
         return held_text.describe((one.name, one.version) for one in self.held)
-
-    def lines(self) -> list[str]:
-        """Return the record as labelled lines. This and the next four methods are kept for released programs."""
-        return record_text.labelled(self.as_record())
-
-    def facts(self) -> list[str]:
-        """Return the labelled lines without Action."""
-        return record_text.labelled(self.as_record().replacing(action=None))
-
-    def headlines(self) -> list[str]:
-        """Return the labelled lines of the main fields."""
-        return record_text.labelled(self.as_record().only(*MAIN_FIELDS, "planned"))
-
-    def main_facts(self) -> list[str]:
-        """Return the labelled lines for an overview."""
-        return record_text.labelled(self.overview().replacing(action=None))
-
-    def evidence(self) -> list[str]:
-        """Return the labelled lines of Failure and Log."""
-        return record_text.labelled(self.as_record().only("failure", "log"))
 
     def _evidence(self) -> ResultRecord:
         reported = Breakage(what=self.symptom, subject=self.log_source, line=self.log_line)

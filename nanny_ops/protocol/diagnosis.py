@@ -41,7 +41,7 @@ class CommandResult:
     exit_code: int = 0
     error: str = ""
     truncated: bool = False
-    #: Older agents do not measure it.
+    #: NannyAgent does not measure it.
     duration_ms: int | None = None
 
 

@@ -81,7 +81,7 @@ class Votes:
     total: Amount
     needed: Amount
     own: Amount
-    #: The present votes of the QDevice; 0 from agents before 0.9.0.
+    #: The present votes of the QDevice; 0 if unknown.
     qdevice: Amount = 0
     #: Whether the QDevice runs on this node or in one of its guests. Only the check before a reboot reads this, and
     #: only if quorum depends on the QDevice.
@@ -209,9 +209,9 @@ class ClusterReading:
     has_ha: bool | None = None
     #: Settings that an earlier maintenance has changed and not undone; the next restoration of the node undoes them.
     left_over: Names = field(default_factory=list)
-    #: All settings that a restoration would undo, such as ``noout`` or ``onboot:105``; null from agents before 0.8.0.
+    #: All settings that a restoration would undo, such as ``noout`` or ``onboot:105``; null if unknown.
     changed_settings: Annotated[list[Name], MaxLen(4 * MAX_GUESTS)] | None = None
-    #: Whether a new kernel can get a trial boot; null from agents before 0.9.0, and if it was not checked.
+    #: Whether a new kernel can get a trial boot; null if it was not checked.
     kernel_trial: KernelTrialOutlook | None = None
 
 
@@ -219,7 +219,7 @@ class ClusterReading:
 class DrainResult(OrderResult):
     """The result of a drain order; only ``check`` has a whole reading.
 
-    The reading of ``reboot-check`` has the closed gates and, from agents of 0.9.0 on, the votes. The other readings say
+    The reading of ``reboot-check`` has the closed gates and the votes. The other readings say
     where the guests are and which settings are changed.
     """
 

@@ -15,7 +15,7 @@ class Attention:
     url: str
     #: The id of the guest, or of a host's agent, if the item can be marked as seen.
     target_id: str = ""
-    #: For a guest or host, ``detail`` as labelled fields; null for other items, and before 0.9.0.
+    #: For a guest or host, ``detail`` as labelled fields; null for other items.
     record: ResultRecord | None = None
 
 

@@ -106,7 +106,7 @@ class PatchRecord(PatchOptions):
     expires_at: str = ""
     created_at: str = ""
     status: str = "pending"
-    #: ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``; empty from older control planes, which do not support VMs.
+    #: ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``; empty in version 1 of the API, which does not support VMs.
     target: str = ""
     #: Whether a dry run also makes the probes unit, tcp, http and load, and reports them with the stage ``before``.
     dry_run_probes: bool = False
@@ -143,7 +143,7 @@ class PatchRecord(PatchOptions):
     release_upgrade: ReleaseUpgrade | None = None
     #: Takes these recent updates back, and installs nothing; only for an agent with the feature ``downgrade``.
     downgrade: Downgrade | None = None
-    #: Off unless it is sent: an older control plane could neither use the saved packages nor switch them off.
+    #: Off unless it is sent: version 1 of the API can neither use the saved packages nor switch them off.
     save_packages: bool = False
     #: Only with this may ``exclude`` have patterns of images.
     images: ImagePlan | None = None
@@ -286,9 +286,9 @@ class PatchOperation(PatchOptions):
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
-    #: Whether the target works at present, after this patch or another one; null without a result, or before 0.7.0.
+    #: Whether the target works at present, after this patch or another one; null without a result.
     condition: Condition | None = None
-    #: How it has left its target; null from a control plane that is too old to judge.
+    #: How it has left its target; null if unknown.
     verdict: TargetVerdict | None = None
     #: After a patch that broke its target: the suspects if its node has named none, and what happens or can be done
     #: next, as sentences. Empty in lists.
@@ -308,7 +308,7 @@ class PatchOperation(PatchOptions):
     #: Further details of the run; null in lists and if there are none.
     report: PatchReport | None = None
     #: The result for people. In a rollout it also covers the reboot, the rollback and the test installations. Null in
-    #: lists, before the task ends, and from a control plane before 0.9.0.
+    #: lists, and before the task ends.
     record: ResultRecord | None = None
 
 

@@ -233,7 +233,7 @@ class Watch:
     #: Jobs that were still in progress at its end, and that the reboot after the patch would cut off.
     jobs: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: The services that were asked, such as ``redis-server.service (Redis)``, and the admin's checks;
-    #: then the services that were only seen running. Both are empty from an agent before 0.4.0.
+    #: then the services that were only seen running. Both are empty if unknown.
     asked: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
     only_running: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Those of ``only_running`` that the target seems to be for, as opposed to the daemons of any system.
@@ -362,7 +362,7 @@ class PatchReport:
     restarted: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: The enabled services that the probe ``services`` has found running before the change.
     boot_services: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
-    #: What each service, port, page and check was able to do when ``services`` last looked; empty before 0.6.0.
+    #: What each service, port, page and check was able to do when ``services`` last looked; empty if unknown.
     abilities: Annotated[Abilities, MaxLen(MAX_PATHS)] = field(default_factory=dict)
     #: The abilities that went with each loss. A later report that has them again shows the repair.
     lost_abilities: Annotated[Abilities, MaxLen(MAX_PATHS)] = field(default_factory=dict)
@@ -440,7 +440,7 @@ class PatchReport:
     intake: Annotated[list[Intake], MaxLen(MAX_STEPS)] | None = None
     #: With ``rehearse``; ``evidence`` and ``suspects`` are those of the clone if that broke.
     rehearsal: Rehearsal | None = None
-    #: How the job has ended, as a value of ``StepEnd``; empty if its outcome says all, and from agents before 0.5.0.
+    #: How the job has ended, as a value of ``StepEnd``; empty if its outcome says all.
     end: Word = ""
     #: State of the target before and after the job.
     found: LeftIn = ""

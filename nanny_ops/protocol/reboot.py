@@ -75,7 +75,7 @@ class RebootResult:
     reason: Annotated[str, MaxLen(REASON_CAP)] = ""
     before: Annotated[str, MaxLen(MARK_CAP)] = ""
     after: Annotated[str, MaxLen(MARK_CAP)] = ""
-    #: How it has ended, as a value of ``StepEnd``; empty if its outcome says all, and from agents before 0.5.0.
+    #: How it has ended, as a value of ``StepEnd``; empty if its outcome says all.
     end: Annotated[str, MaxLen(64)] = ""
     #: The pending changes of a guest that its reboot has applied.
     applied_changes: PendingChanges = field(default_factory=list)

@@ -36,7 +36,7 @@ class ReportItem:
     #: The line that names the faulty or suspected update.
     suspect: str = ""
     path: str = ""
-    #: The same as labelled fields. Null for a general remark, and from a control plane before 0.9.0.
+    #: The same as labelled fields. Null for a general remark.
     record: ResultRecord | None = None
 
     def with_record(self, record: ResultRecord) -> "ReportItem":
@@ -96,7 +96,7 @@ class ReportTarget:
     notes: list[str] = field(default_factory=list)
     #: What the notes say, for programs: each kind, such as ``snapshot`` or ``restarted``, with its names.
     facts: dict[str, list[str]] = field(default_factory=dict)
-    #: Null from a control plane that is too old to judge.
+    #: Null if unknown.
     verdict: TargetVerdict | None = None
 
 
@@ -130,13 +130,13 @@ class WorkReport(ReportSummary):
     targets: list[ReportTarget]
     #: The number of targets by the level of their verdict, the worst first.
     verdict_counts: dict[str, int] = field(default_factory=dict)
-    #: What people get first: each target once, in few lines. Empty from a control plane before 0.4.0.
+    #: What people get first: each target once, in few lines.
     summary: list[ReportSection] = field(default_factory=list)
-    #: Whether it has a section "Needs attention"; null from a control plane before 0.7.0.
+    #: Whether it has a section "Needs attention".
     needs_attention: bool | None = None
     #: Whether a target lacks a security update that is held after a failure, and not by an admin.
     holds_security_updates: bool = False
-    #: The title without the name of the run. Empty from a control plane before 0.9.0.
+    #: The title without the name of the run.
     headline: str = ""
 
     def in_brief(self) -> list[ReportSection]:

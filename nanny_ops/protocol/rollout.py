@@ -246,7 +246,7 @@ class PlannedTarget:
     canary: str = ""
     #: Pending updates that are left, since their versions are suspected of having broken a target.
     held_back: list[PlannedPackage] = field(default_factory=list)
-    #: Suspects that it would install unasked; empty since 0.6.0, in which every patch leaves them.
+    #: Suspects that it would install unasked; always empty, since every patch skips them.
     suspects: list[PlannedPackage] = field(default_factory=list)
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""
@@ -420,13 +420,13 @@ class RolloutTarget:
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
-    #: Whether the target works at present, after this patch or another one; null from a control plane before 0.7.0.
+    #: Whether the target works at present, after this patch or another one.
     condition: Condition | None = None
     #: Whether it needs repair at present, after this patch or another one.
     needs_repair: bool = False
-    #: From its patch, its reboot and the later probes; null from a control plane that is too old to judge.
+    #: From its patch, its reboot and the later probes.
     verdict: TargetVerdict | None = None
-    #: The result for people. Null unless the request had ``records=true``, and from a control plane before 0.9.0.
+    #: The result for people. Null unless the request had ``records=true``.
     record: ResultRecord | None = None
 
     @property

@@ -42,7 +42,7 @@ class Try:
     seconds: int = 0
     #: From its snapshot to its rollback; null without a rollback, or if that time is unknown.
     discarded_seconds: int | None = None
-    #: The time of that snapshot in UTC; null if unknown, and before 0.9.0.
+    #: The time of that snapshot in UTC; null if unknown.
     discarded_from: str | None = None
 
     @property

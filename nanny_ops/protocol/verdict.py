@@ -626,7 +626,7 @@ class TargetVerdict:
     discarded_seconds: int | None = None
     #: Of a rollout's target: its tries after a failure; null if it has had none.
     search: SearchRecord | None = None
-    #: The time of the snapshot in UTC, from which ``discarded_seconds`` count; null if unknown, and before 0.9.0.
+    #: The time of the snapshot in UTC, from which ``discarded_seconds`` count; null if unknown.
     discarded_from: str | None = None
 
     @property
@@ -772,21 +772,13 @@ class TargetVerdict:
         return phrases.sentences(self.headlines())
 
     def lines(self) -> list[str]:
-        """Return its record as labelled lines. Released programs call this and the next three methods."""
+        """Return its record as labelled lines."""
         return record_text.labelled(self.record())
 
     def headlines(self) -> list[str]:
         """Return the labelled lines of the main fields, and of Safeguards if that says how to restore the guest."""
         way_back: tuple[FieldName, ...] = ("safeguards",) if self.reason(*WAY_BACK) else ()
         return record_text.labelled(self.record().only(*MAIN_FIELDS, *way_back))
-
-    def further(self) -> list[str]:
-        """Return the labelled lines of the other fields."""
-        return [line for line in self.lines() if line not in self.headlines()]
-
-    def lost_data(self) -> str:
-        """Return :meth:`discarded` as sentences."""
-        return phrases.sentences(self.discarded())
 
     def _headline(self) -> str:
         if not self.reasons:

@@ -12,7 +12,7 @@ FOR_PROGRAMS = (
     "control/admin/store/team_content_store.py",  # keys in the details of an error
     "control/admin/team.py",
     "control/db/migrations/",
-    "control/legacy/",  # what older agents are told
+    "control/legacy/",  # what NannyAgent is told
     "control/patching/store/hold_store.py",  # the name of a lock that all releases must share
     "diagnosis/",  # scans of tables and of storage pools
     "lab/pve/",

@@ -67,7 +67,7 @@ def agent_on(tx: Tx, resource: proxmox_store.Guest | proxmox_store.Node) -> Agen
         (resource.scope, resource.node if isinstance(resource, proxmox_store.Guest) else resource.name)
     )
     if found is None and resource.reported_by not in reporting.values() and (is_guest or resource.body.get("local")):
-        found = resource.reported_by  # an older agent, which reports object by object
+        found = resource.reported_by  # an agent that reports object by object
     agent = agent_store.get(tx, found or "", [resource.team_id])
     return agent if agent and agent.status != "revoked" else None
 

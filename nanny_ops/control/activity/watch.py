@@ -62,7 +62,7 @@ def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datet
     order = order_store.get_many(tx, [key]).get(key)
     if order is None or order.team_id not in person.teams or noun not in ("order", order.kind):
         raise NotFound(f"There is no {'run' if noun == 'playbook' else noun} '{key[:64]}'.")
-    # Released clients of a run's own stream expect no events about its status.
+    # The stream of a playbook run has no events about its status.
     found = event_store.of_order(tx, key, position, PAGE, type_="playbook" if noun == "playbook" else "")
     summary = {order.outcome or order.status: 1} if len(found) < PAGE and _is_final(order, now) else None
     return Page(_may_read(tx, person, order, found, now), found, {key: order}, summary)

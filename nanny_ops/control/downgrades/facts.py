@@ -21,7 +21,7 @@ DATA_KEPT = "no data was discarded, because nothing was rolled back"
 
 
 def as_reason(record: ResultRecord) -> str:
-    """Return the released field ``reason`` for a result. A CLI before 0.9.0 prints each sentence on its own line."""
+    """Return a result as the sentences of the field ``reason``."""
     lines = [record.headline, *record_text.labelled(record)]
     return " ".join(line if line.endswith((".", "?", "!")) else f"{line}." for line in lines if line)
 

@@ -54,7 +54,7 @@ def is_expected(tx: Tx, agent: Agent, cluster_pk: str, node: str, now: datetime)
 def is_listed(tx: Tx, agent: Agent, cluster_pk: str, node: str) -> bool:
     """Return whether the cluster's accepted agents report a node.
 
-    Older agents name only some nodes, and a cluster may have no agent left; a recent invitation is then enough.
+    An agent may report only some nodes, and a cluster may have no agent left; a recent invitation is then enough.
     """
     names = inventory_store.node_names(tx, cluster_pk)
     if node in names:

@@ -101,5 +101,5 @@ def _have_answered(tx: Tx, agent_ids: Collection[str], since: datetime) -> bool:
 
 
 def _began_since(last: Reporter, since: datetime) -> bool:
-    """Return whether a reading began at ``since`` or later; of an agent before 0.5.0 only its arrival is known."""
+    """Return whether a reading began at ``since`` or later; without an age, its arrival counts."""
     return last.heard_at >= since and last.heard_at - usage.age_on_arrival(last.usage) >= since

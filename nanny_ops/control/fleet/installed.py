@@ -1,6 +1,6 @@
 """What is installed on each target, and what of it does not run yet; it is kept with the target's patch status.
 
-A target without it is unknown: it was never checked, or by an older agent, or with a script that reports no packages.
+A target without it is unknown: it was never checked, or only by NannyAgent, or with a script that reports no packages.
 """
 
 from collections.abc import Collection, Mapping, Sequence

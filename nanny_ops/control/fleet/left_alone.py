@@ -179,7 +179,7 @@ def with_restriction(
 
 
 def _of_container(evidence: Evidence) -> LeftAlone | None:
-    # An agent before 0.5.0 does not report the entry point, and nothing else tells a container from an image.
+    # Only the entry point tells a container from an image.
     if evidence.reported.get("has_entrypoint"):
         return _FROM_IMAGE
     if not evidence.ostype or script_for(guest_system.system_names(evidence))[0]:

@@ -176,7 +176,7 @@ def _enter(tx: Tx, agent: Agent, cluster_pk: str, node: str, now: datetime) -> b
 
 
 def _of_single_objects(tx: Tx, agent: Agent, cluster_pk: str, node: str) -> list[Agent]:
-    """Return the older agents of a cluster that report object by object; only their host name tells their node."""
+    """Return the agents of a cluster that report object by object; only their host name tells their node."""
     if agent.cluster_pk == cluster_pk or node not in inventory_store.node_names(tx, cluster_pk):
         return []
     named = [one for one in admission.members(tx, agent.team_id, cluster_pk) if admission.host_name(one) == node]

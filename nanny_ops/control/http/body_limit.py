@@ -44,7 +44,7 @@ LIMITS: dict[str, BodyLimit | None] = {
     "/api/auth/token": SIGN_IN,
     "/console/sign-in": SIGN_IN,
     "/console/sign-in/code": SIGN_IN,
-    "/api/agent": None,  # older agents also enroll here; see api/metrics.py
+    "/api/agent": None,  # NannyAgent also enrolls here; see api/metrics.py
     "/api/agent-policy": LARGE_REPORT,
     "/api/drains/{order_id}/result": LARGE_REPORT,
     "/api/operations/{operation_id}/output": REPORT,

@@ -30,7 +30,7 @@ def combine(rules: Diagnosis, model: Resolution) -> Diagnosis:
     """Return the diagnosis that users see; the model's evidence must be verified already.
 
     A forged log line can mislead a model, so nothing that the rules have found is lost: what it refutes moves to
-    ``disputed``. Older agents print only ``root_cause`` and the plan, so these name the disputed causes too.
+    ``disputed``. NannyAgent prints only ``root_cause`` and the plan, so these name the disputed causes too.
     """
     causes, leads = _reviewed(causes_by_id(rules), model), _reviewed(leads_by_id(rules), model)
     contested = [cause for cause in causes if cause.stance == "disputes"]

@@ -51,7 +51,7 @@ class Turn:
 
     content: str
     number: int | None
-    #: Whether the agent gives commands to a shell on its host, as older agents do.
+    #: Whether the agent gives commands to a shell on its host, as NannyAgent does.
     uses_shell: bool = False
     read_results: Callable[[str, DiagnosticStep], StepResults] = read_results
 
@@ -156,7 +156,7 @@ class Investigator:
 
     def _start(self, tx: Tx, transcript: Transcript, description: str) -> None:
         agent, order_id = _agent_of(transcript.order), transcript.order.id
-        if transcript.order.status != Status.RUNNING:  # older agents do not acknowledge orders
+        if transcript.order.status != Status.RUNNING:  # NannyAgent does not acknowledge orders
             leases.acknowledge(tx, agent, order_id, Ack(state="running"), self.clock())
             transcript.order = investigation_kind.get(tx, agent, order_id)
         transcripts.add_description(tx, transcript, mask_text(description[:DESCRIPTION_CAP]), self.clock())

@@ -1,4 +1,4 @@
-"""The dialect of older agents (NannyAgent 0.0.15), translated for the services that all agents use.
+"""The dialect of NannyAgent 0.0.15, translated for the services that all agents use.
 
 These agents send no result of a reboot; :mod:`~nanny_ops.control.legacy.reboot` derives one from uptimes.
 

@@ -1,4 +1,4 @@
-"""``POST /api/agent`` with an ``action``: how older agents enrol, report and are listed.
+"""``POST /api/agent`` with an ``action``: how NannyAgent enrolls, reports and is listed.
 
 Each action does what a route of the API does, and fails with messages that these agents recognize.
 """

@@ -1,4 +1,4 @@
-"""Routes that only older agents use."""
+"""Routes that only NannyAgent uses."""
 
 import asyncio
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ from nanny_ops.control.state import Control, outputs_of
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.reboot import RebootAnswer, RebootFailure
 
-router = Router(tags=["older agents"], responses=FLAT)
+router = Router(tags=["NannyAgent"], responses=FLAT)
 log = structlog.get_logger()
 #: Bytes at the end of an output that are searched for the list of packages.
 TAIL = 8 * 1024 * 1024

@@ -1,4 +1,4 @@
-"""Readings of hosts in the dialect of older agents."""
+"""Readings of hosts in the dialect of NannyAgent."""
 
 import json
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Orders in the dialect of older agents, and how these agents start them.
+"""Orders in the dialect of NannyAgent, and how it starts them.
 
 These agents never acknowledge an order and know none by its id: they start an order each time it is sent. So an order
 is sent again only until its script was fetched from the order's own address, which shows that it has arrived.

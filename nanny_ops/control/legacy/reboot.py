@@ -1,4 +1,4 @@
-"""Reboots by older agents, which acknowledge them once and report only that one has failed.
+"""Reboots by NannyAgent, which acknowledges them once and reports only that one has failed.
 
 That such an agent reports again proves nothing, since it may never have stopped. The proof is a report in which the
 target's uptime is shorter than the time since the acknowledgement. Without one in time the outcome is unknown; a

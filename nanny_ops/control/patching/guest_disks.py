@@ -45,7 +45,7 @@ def thin_pools_in(node_body: Mapping[str, Any]) -> dict[str, ThinPool]:
 
 
 def setups_in_use(tx: Tx, guest: Guest) -> list[StorageSetup]:
-    """Return the setups of the storages with a guest's disks; from an older agent only their types are known."""
+    """Return the setups of the storages with a guest's disks; only the type if no setup is reported."""
     known = {name: StorageSetup(name=name, type=row.kind) for name, row in backup_storage.on_node(tx, guest).items()}
     known |= setups(tx, guest)
     return [known[name] for name in storages_of(guest.body) if name in known]

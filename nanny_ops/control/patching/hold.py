@@ -2,8 +2,8 @@
 
 An order stores the exclusions that a user gave and, separately, the holds that exceptions add. While the order is
 pending, the holds are recomputed whenever it is shown or sent. When it starts they are stored, and sent to the agent in
-the response that starts it. Older agents ignore that response and run the order as first received: if an exception was
-added since, their order is refused instead of started.
+the response that starts it. NannyAgent ignores that response and runs the order as first received: if an exception was
+added since, its order is refused instead of started.
 """
 
 from collections.abc import Collection, Mapping, Sequence

@@ -186,7 +186,7 @@ def _left_row(
     if (changed and not installed) or not (old and left.version) or old == left.version:
         return None
     security = False if left.why == "not_security" else left.security
-    if security is None and known and known.candidate == left.version:  # older agents do not pass the rating on
+    if security is None and known and known.candidate == left.version:  # the run has not rated it
         security = known.security
     if security is False and left.why in package_store.LEFT_BY_MANAGER and not left.needs_only_removal:
         return None

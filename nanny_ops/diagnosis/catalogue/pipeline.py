@@ -9,7 +9,7 @@ from nanny_ops.diagnosis.catalogue import builtin, guards, paths
 from nanny_ops.diagnosis.catalogue.entry import Entry
 from nanny_ops.diagnosis.catalogue.lexer import Word
 
-#: Files that a recursive search by an older agent leaves out; that agent does not check each file.
+#: Files that a recursive search by NannyAgent leaves out, since it does not check each file.
 _EXCLUDED = ("*key*", "*.pem", "*secret*", "*passw*", "*credential*", "*token*", "*.env")
 _OPEN_DIRECTORIES = ("/var/log/", "/proc/", "/sys/fs/cgroup/")
 

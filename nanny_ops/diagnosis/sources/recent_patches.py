@@ -7,7 +7,7 @@ import msgspec
 from nanny_ops.diagnosis.survey import Survey, Unchecked, shared
 from nanny_ops.protocol.regression import Regression, ServiceUpdates
 
-#: The last line of ``profile kept`` if the target has such patches. An older agent knows neither it nor the command.
+#: The last line of ``profile kept`` if the target has such patches. NannyAgent knows neither it nor the command.
 OBSERVED = "observed"
 
 

@@ -87,7 +87,7 @@ class SystemMetrics:
     version: Text = ""
     #: The machine's policy, sent with every tenth report; null means that it is not included.
     policy: PolicyReport | None = None
-    #: Null if the host is no Proxmox VE node, if its kernels cannot be read, and from agents before 0.9.0.
+    #: Null if the host is no Proxmox VE node, or if its kernels are unknown.
     kernels: NodeKernels | None = None
 
 

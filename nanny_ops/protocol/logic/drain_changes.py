@@ -39,7 +39,7 @@ def left(nodes: Iterable[MaintenanceNode]) -> list[str]:
 def _settings(node: MaintenanceNode) -> list[str]:
     settings = node.changed_settings
     if settings is None:
-        return [  # an agent before 0.8.0 reports no settings, and keeps noout after a halt
+        return [
             f"{node.name} did not report its settings, and may still be in HA maintenance mode.",
             f"Ceph, if used, may still have the flag noout, {_NO_RECOVERY}; to clear the flag, {_UNSET_NOOUT}.",
             *node.notes,

@@ -1,7 +1,6 @@
 """Name the end of an order from its result, for the table in ``step_end``.
 
-An agent names the end itself where the outcome is not enough. Agents before 0.5.0 name none, so the rest of each
-function reads what they send.
+An agent names the end itself where the outcome is not enough. Otherwise the end follows from the outcome.
 """
 
 import re
@@ -54,8 +53,7 @@ def of_patch(outcome: str, reason: str, report: PatchReport) -> StepEnd:
 def of_reboot(outcome: str, reason: str, end: str) -> StepEnd:
     """Return the end of a reboot.
 
-    An agent before 0.5.0 does not tell a guest that cannot start from a storage that is down, so its failure is
-    never taken as firm evidence.
+    A failure without a named end is no firm evidence, since a storage that is down also keeps a guest from starting.
     """
     if named := _named(end):
         return named

@@ -56,7 +56,7 @@ def omitted(nodes: list[MaintenanceNode]) -> list[str]:
 
 
 def _obstacle(node: MaintenanceNode) -> str:
-    """Return why a node's reboot was no trial; an agent before 0.9.0 reports no result, so the plan tells."""
+    """Return why a node's reboot was no trial; without a result, the plan tells."""
     if node.trial is not None:
         return node.trial.note if node.trial.state == "not_possible" else ""
     return node.trial_outlook.obstacle if node.trial_outlook else ""

@@ -158,7 +158,7 @@ class InventoryReport:
     #: Start of the data collection.
     at: Annotated[str, MinLen(1), MaxLen(64)]
     #: Milliseconds from then until the report was sent, by a clock that nobody can set. Null in the later parts of a
-    #: reading, in one that was spooled, and from agents before 0.5.0.
+    #: reading, and in one that was spooled.
     age_ms: Annotated[int, Ge(0), Le(MAX_AGE_MS)] | None = None
     #: The node whose API the agent read.
     node: Name

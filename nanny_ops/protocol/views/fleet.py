@@ -120,7 +120,7 @@ class GuestRow(Measured):
     template: bool | None
     moved_at: str | None
     upkeep: GuestUpkeep
-    #: Whether its patches have left it working; a control plane before 0.7.0 does not say.
+    #: Whether its patches have left it working.
     condition: Condition | None = None
     #: Null unless it needs attention, or a failure still keeps an update from it.
     story: Story | None = None

@@ -46,7 +46,7 @@ class HostRow:
     restart_required: bool | None
     #: All further data about it.
     facts: dict[str, Any] = field(default_factory=dict)
-    #: Whether its patches have left it working, of which its updates say nothing; absent before 0.7.0.
+    #: Whether its patches have left it working, of which its updates say nothing.
     condition: Condition | None = None
     #: Null unless it needs attention, or a failure still keeps an update from it.
     story: Story | None = None

@@ -58,7 +58,7 @@ class UpkeepRow:
     pinned: list[str] = field(default_factory=list)
     #: Other programs that install updates on it, such as ``unattended-upgrades``.
     automatic_updates: list[str] = field(default_factory=list)
-    #: Whether its patches have left it working, of which its updates say nothing; absent before 0.7.0.
+    #: Whether its patches have left it working, of which its updates say nothing.
     condition: Condition | None = None
     #: Null unless it needs attention, or a failure still keeps an update from it.
     story: Story | None = None

@@ -433,9 +433,7 @@ def _worst_code(ended: RolloutTarget, order: PatchOperation | None, fail_on: str
 
 
 def _code_by_verdict(ended: RolloutTarget, fail_on: str) -> int:
-    """Return the exit code of a target whose outcome is good; a control plane before 0.3.0 has no verdicts."""
-    if ended.verdict is None and not fail_on:
-        return exit_codes.DONE
+    """Return the exit code of a target whose outcome is good."""
     return patch_wait.code_by_verdict(ended.verdict, fail_on or "degraded")
 
 

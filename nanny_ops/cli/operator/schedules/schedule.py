@@ -358,7 +358,7 @@ def _headline(client: Client, run_id: str) -> str:
         report = client.report(run_id)
     except NannyError:  # the row then has the run's own result
         return ""
-    return report.headline or report.title.removeprefix(report.name).lstrip(": ")
+    return report.headline
 
 
 def _to_unset(context: typer.Context, unset: list[str] | None) -> tuple[list[str], list[tuple[str, str]]]:

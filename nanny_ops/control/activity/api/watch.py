@@ -38,7 +38,7 @@ router = Router(tags=["watch"])
 #: Seconds after which the log is polled without a wake-up (as when a target is released); and the minimum time between
 #: two reads, for a batch and for a single order.
 POLL_INTERVAL, MIN_BATCH_INTERVAL, MIN_INTERVAL = 2.0, 1.0, 0.25
-#: Positions of earlier releases are long texts; they mean the beginning.
+#: A text that is no position means the beginning.
 LastId = Annotated[str | None, Header(max_length=8 * 1024)]
 ANSWERS: dict[int | str, dict[str, Any]] = {
     **STREAM,
@@ -154,7 +154,7 @@ class WatchResponse(LogResponse):
         self._tick, self._sent = tick, tick()
 
     async def _send_all(self, stream: Stream, send: Send) -> None:
-        # Released clients of playbook runs expect a greeting.
+        # The stream of a playbook run begins with a greeting.
         await self._put(send, greeting(stream.client_id) if self._noun == "playbook" else b"retry: %d\n\n" % RETRY_MS)
         more = True
         while more:

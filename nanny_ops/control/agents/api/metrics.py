@@ -74,7 +74,7 @@ Instant = Annotated[str | None, Query(max_length=64, description="ISO 8601", exa
 async def ingest_metrics(request: Request, control: Control) -> Response:
     """Store one reading of a host. The response is sent after the commit; a repeated timestamp is stored once.
 
-    A body with an ``action`` comes from an older agent, and is answered in its format.
+    A body with an ``action`` comes from NannyAgent, and is answered in its format.
     """
     length = request.headers.get("content-length")
     if length is not None and int(length) <= SIGN_IN.size:  # anybody may send this much

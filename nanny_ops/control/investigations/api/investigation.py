@@ -41,7 +41,7 @@ router = Router(prefix="/api/investigations", tags=["investigations"])
 REQUEST, TURN = TypeAdapter(InvestigationRequest), TypeAdapter(InvestigationTurn)
 #: The model that a completion names if its turn names none; the settings select the actual model.
 DEFAULT_MODEL = "tensorzero::function_name::diagnose_and_heal"
-#: Fields that look as if they named a guest. Other unknown fields are ignored, as in release 0.1.0.
+#: Fields that look as if they named a guest. Other unknown fields are ignored.
 MISNAMED_FIELDS = ("lxc_id", "guest", "guest_id", "vm_id")
 EXAMPLES: dict[str, Any] = {
     "create": {"value": {"agent_id": "agent-123", "issue": "PostgreSQL answers slowly", "priority": "high"}},

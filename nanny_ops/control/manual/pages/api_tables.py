@@ -16,7 +16,7 @@ from nanny_ops.control.legacy.metrics import LegacyMetrics
 from nanny_ops.control.manual.table_cell import cell
 from nanny_ops.protocol import wire
 
-#: The records of the protocol, and the record that only older agents send.
+#: The records of the protocol, and the record that only NannyAgent sends.
 CATALOGUE = (*wire.CATALOGUE, LegacyMetrics)
 Schema = dict[str, Any]
 #: Query parameters of every list.

@@ -25,12 +25,8 @@ from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict, in_order
 ReasonCode = Literal["no_window", "failures", "ending"]
 
 
-class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """A ring as planned, and what has happened to it.
-
-    A field with a default is stored only if it differs: for a control plane of an earlier release on the same database,
-    the presence of ``recheck`` means that the ring has passed.
-    """
+class RingProgress(msgspec.Struct, kw_only=True):
+    """A ring as planned, and what has happened to it."""
 
     name: str
     concurrency: int

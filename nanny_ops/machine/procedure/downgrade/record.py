@@ -68,7 +68,7 @@ class Record:
 
     @classmethod
     def of_images(cls, context: JobContext) -> Self:
-        """Return the record of its images; an agent of 0.7.0 would take those for packages. Raises OSError."""
+        """Return the record of its images, which has its own file. Raises OSError."""
         packages = cls.of(context)
         shared = packages.shared.with_suffix(".images") if packages.shared else None
         return cls(packages.own.with_suffix(".images"), shared)

@@ -100,7 +100,7 @@ class BaselineStore:
             self.write(vmid, replace(found, last=None))
 
     def _path(self, vmid: int | None, is_carried: bool) -> Path:
-        # A carried one must not replace the node's own, nor pass for that with an agent of an earlier release.
+        # A carried one must not replace the node's own.
         suffix = ".carried.json" if is_carried else ".json"
         return self.state_dir / self.folder / f"{HOST if vmid is None else vmid}{suffix}"
 

@@ -17,6 +17,7 @@ from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.patching import announcement
 from nanny_ops.control.patching.failure import held_suspects
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import stamp
@@ -46,7 +47,7 @@ def test_the_command_of_the_mail_ends_the_symptom_by_a_careful_patch(node: Node)
     patch, check = node.records
     assert (patch["protect"], patch["rollback"], patch["restart_services"]) == ("prefer-snapshot", "auto", True)
     assert check["regression_check"]["alone"]
-    assert node.story().lines()[:2] == [
+    assert record_text.labelled(node.story().as_record())[:2] == [
         "Status: a downgrade fixed the failure",
         "Cause: nginx 2 (confirmed)",
     ]

@@ -27,7 +27,7 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.notifications import message
 from nanny_ops.control.patching.failure import failure_history, story
-from nanny_ops.protocol import updater
+from nanny_ops.protocol import record_text, updater
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.condition import ConditionState
 from nanny_ops.protocol.regression import CRASHED
@@ -55,7 +55,7 @@ class Admin:
     def read(self, kind: str) -> str:
         """Return the story, or the last mail on a kind of event as it is sent."""
         if kind == STORY:
-            return "\n".join(self.node.story().lines())
+            return "\n".join(record_text.labelled(self.node.story().as_record()))
         events = self.node.write(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(DEFAULT)))
         event = [one for one in events if one.kind == kind][-1]
         return self.node.write(lambda tx: message.of_event(tx, event, event.payload["record"], "")).body

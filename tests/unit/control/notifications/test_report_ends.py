@@ -8,13 +8,16 @@ import pytest
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import patch_story
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import ClientResult, Intake, PatchReport, Watch
 from nanny_ops.protocol.report import ReportItem, WorkReport, as_text
+from nanny_ops.protocol.verdict import MAIN_FIELDS
 from tests.fakes.packaged_fleet import FAILED, SERVICE
 from tests.fakes.simulated_fleet import Job
 from tests.unit.control.notifications.conftest import Site
@@ -59,6 +62,11 @@ class Restorable(Fleet):
             return found
         backup = replace(found.report.protection, restore_command=RESTORE, restore_losses=LOSSES)
         return replace(found, report=replace(found.report, protection=backup))
+
+
+def main_lines(tx: Tx, patch: StoredOrder) -> list[str]:
+    record = patch_story.of(tx, patch, patch_verdict.of(patch)).as_record()
+    return record_text.labelled(record.only(*MAIN_FIELDS, "planned"))
 
 
 def make(site: Site, guilty: str = "shop", kind: type = Fleet, rollbacks: int = 8, **traits: Any) -> Fleet:
@@ -153,7 +161,7 @@ def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -
 
     def shown(tx: Tx) -> list[str]:
         patches = [order_store.find(tx, one.order_id) for one in tries]
-        return [" ".join(patch_story.of(tx, patch, patch_verdict.of(patch)).headlines()) for patch in patches]
+        return [" ".join(main_lines(tx, patch)) for patch in patches]
 
     for text in fleet.database.read_now(shown):
         assert "No module named" in text
@@ -166,7 +174,7 @@ def test_an_order_calls_a_proven_suspect_the_cause(site: Site) -> None:
     night(site, fleet)
     first = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries[0]
     patch = fleet.database.read_now(lambda tx: order_store.find(tx, first.order_id))
-    lines = fleet.database.read_now(lambda tx: patch_story.of(tx, patch, patch_verdict.of(patch)).headlines())
+    lines = fleet.database.read_now(lambda tx: main_lines(tx, patch))
     assert [line for line in lines if line.startswith("Cause: ")] == ["Cause: shop 2 (confirmed)"]
 
 

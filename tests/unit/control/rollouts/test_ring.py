@@ -27,7 +27,7 @@ RELEASED = {
 
 
 @pytest.mark.parametrize("more", [{}, {"has_spare": True}, {"recheck": "due"}])
-def test_a_released_ring_is_read_and_saved_with_the_same_keys(sim: SimulatedFleet, more: dict[str, Any]) -> None:
+def test_a_released_ring_is_read_and_saved_without_loss(sim: SimulatedFleet, more: dict[str, Any]) -> None:
     sim.start()
     sim.database.write_now(lambda tx: tx.connection.execute(update(rollouts).values(rings=[RELEASED | more])))
     key = sim.database.read_now(lambda tx: tx.connection.scalar(select(rollouts.c.operation_id)))
@@ -38,7 +38,7 @@ def test_a_released_ring_is_read_and_saved_with_the_same_keys(sim: SimulatedFlee
     ring.baked = True
     sim.database.write_now(lambda tx: rollout_store.save(tx, progress))
     saved = sim.database.read_now(lambda tx: tx.connection.scalar(select(rollouts.c.rings)))
-    assert saved == [RELEASED | more | {"baked": True}]
+    assert saved[0].items() >= (RELEASED | more | {"baked": True}).items()
 
 
 @pytest.mark.safeguard

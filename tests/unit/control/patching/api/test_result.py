@@ -1,6 +1,7 @@
 """The multipart reader takes a body cut anywhere and never more than it should."""
 
 import itertools
+import json
 from pathlib import Path
 
 import pytest
@@ -55,6 +56,15 @@ def test_wrong_metadata_names_its_field() -> None:
     assert caught.value.details["field"] == "metadata.package_list.0.name"
     with pytest.raises(ValidationFailed):
         read_metadata(b"\xff")
+
+
+def test_a_result_is_read_although_its_agent_sends_removed_fields() -> None:
+    suspect = {"name": "nginx", "has_worked": True, "is_assumed": False}
+    removed = {"other_cause": "No evidence.", "is_defect": False, "is_cause_certain": True, "strangers_can_cause": True}
+    symptom = {"key": "k", "signal": "job", "subject": "s", "is_weak": True, "suspects": [suspect], **removed}
+    sent = {"operation_id": "x", "success": True, "report": {"regression_check": {"regressions": [symptom]}}}
+    (found,) = read_metadata(json.dumps(sent).encode()).report.regression_check.regressions
+    assert (found.is_weak, found.suspects[0].name) == (True, "nginx")
 
 
 def test_a_form_of_endless_parts_is_refused(tmp_path: Path) -> None:
