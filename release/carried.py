@@ -2,8 +2,7 @@
 
 ``python -m release.carried --write`` writes them into the role: each part of the patch scripts once, and one data file
 with the distributions of each script, the code that supervises a script in a target, and the patterns of secrets. It
-also copies the modules that compare profiles, the definition of access, and the collection's playbooks into
-``playbooks/``. ``--check`` compares them.
+also copies the modules that compare profiles, and the definition of access. ``--check`` compares them.
 """
 
 import json
@@ -25,20 +24,6 @@ from release.source import ROOT
 
 FOLDER = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/patch/files"
 _PLUGIN_UTILS = "ansible_collections.nanny.ops.plugins.plugin_utils"
-_PLAYBOOKS = (
-    "site.yml",
-    "patch.yml",
-    "tasks/check_proxmox_login.yml",
-    "tasks/find_package.yml",
-    "tasks/keep_token_file.yml",
-    "tasks/retire_token_file.yml",
-    "tasks/remove_agent.yml",
-    "tasks/remove_control_plane.yml",
-    "tasks/revoke_agent.yml",
-    "tasks/set_up.yml",
-    "tasks/find_guests.yml",
-    "tasks/patch_carefully.yml",
-)
 _HEAD = """# GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 # A copy of nanny_ops/{}, written by ./run docs.
@@ -57,16 +42,6 @@ def modules() -> dict[Path, bytes]:
     copies[FOLDER.parents[2] / "plugins/module_utils/pve_definition.py"] = definition.encode()
     head = b"# A copy of nanny_ops/machine/remains.py, written by ./run docs.\n"
     copies[FOLDER.parents[1] / "agent/files/remains"] = head + Path(remains.__file__).read_bytes()
-    return copies
-
-
-def playbooks() -> dict[Path, bytes]:
-    """Return the copies in ``playbooks/`` by their paths; an import would lose the group_vars and host_vars there."""
-    copies = {}
-    for name in _PLAYBOOKS:
-        source = FOLDER.parents[2] / "playbooks" / name
-        head = f"# A copy of {source.relative_to(ROOT)}; see ./run docs.\n"
-        copies[ROOT / "playbooks" / name] = head.encode() + source.read_bytes()
     return copies
 
 
@@ -127,7 +102,7 @@ def write(folder: Path = FOLDER) -> None:
 
 def main(arguments: list[str]) -> int:
     """Write with ``--write``, compare with ``--check``; return an exit code."""
-    copies = modules() | playbooks()
+    copies = modules()
     if arguments == ["--write"]:
         write()
         for path, content in copies.items():

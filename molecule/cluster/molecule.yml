@@ -38,7 +38,7 @@ provisioner:
         site_notifications: [{name: me, enabled: false, mail: {to: you@example.com, server: localhost}}]
         # These differ from the permissions of a join, so the tokens belong to nanny-look@pve and nanny-job@pve.
         # tests/machines/test_ansible_manual.py has the usual permissions.
-        proxmox_access_look: [backup_age]
+        proxmox_access_look: [updates]
         proxmox_access_jobs: [snapshots, power]
         proxmox_access_token_days: 90
         proxmox_access_api_user: "{{ testbed.proxmox.user }}"

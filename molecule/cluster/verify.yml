@@ -68,7 +68,7 @@
         argv: [pvesh, get, /access/permissions, --output-format, json, --userid, "{{ who }}"]
       loop:
         - user: nanny-look@pve
-          vms: [Datastore.AllocateSpace, Datastore.Audit, Pool.Audit, Sys.Audit, VM.Audit, VM.Backup]
+          vms: [Datastore.Audit, Pool.Audit, Sys.Audit, VM.Audit]
         - user: nanny-job@pve
           vms: [Datastore.Audit, Pool.Audit, Sys.Audit, VM.Audit, VM.PowerMgmt, VM.Snapshot]
       loop_control:
@@ -102,7 +102,6 @@
       vars:
         operator: "{{ hostvars.plane.operator }}"
         path: /api/proxmox/nodes
-        # One section is forbidden with the configured role too.
         wanted: >-
           {{ told['items'] | default([]) | map(attribute='trouble.forbidden', default=0)
              | select('>', 1) | length == 3 }}
@@ -118,7 +117,7 @@
     - name: Run the playbook again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
-        play_book: "{{ molecule_scenario_directory }}/../../playbooks/site.yml"
+        play_book: nanny.ops.site
         play_vars:
           control_plane_wheelhouse: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/nanny-ops-*.tar') }}"
           agent_package: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/*.deb') }}"
@@ -169,7 +168,7 @@
             NANNY_OPS_TOKEN: "{{ operator.token }}"
             NANNY_OPS_CA_FILE: "{{ operator.ca_file }}"
       vars: &patch
-        play_book: "{{ molecule_scenario_directory }}/../../playbooks/patch.yml"
+        play_book: nanny.ops.patch
         play_options: [--check, --inventory, "{{ molecule_ephemeral_directory }}/nanny.yml"]
         play_vars: {patch_hosts: nanny_lxc, patch_only: [nanny-demo-tls]}
 
@@ -297,13 +296,13 @@
 
     - name: Wait for the interrupted and the queued order
       nanny.ops.order_info:
-        operation_id: "{{ item }}"
+        order_id: "{{ item }}"
       delegate_to: localhost
       register: ended
-      until: ended.operations[0].status in ['completed', 'failed', 'cancelled', 'expired']
+      until: ended.orders[0].status in ['completed', 'failed', 'cancelled', 'expired']
       retries: 100
       delay: 3
-      loop: ["{{ hostvars[dead].interrupted.operation.id }}", "{{ waiting.operation.id }}"]
+      loop: ["{{ hostvars[dead].interrupted.order.id }}", "{{ waiting.order.id }}"]
       run_once: true # noqa: run-once[task] - there are two orders, whatever the number of nodes
 
     - name: Expect that both succeeded
@@ -332,10 +331,10 @@
         wanted: "{{ told['items'] | default([]) | map(attribute='status') | list == ['online', 'online', 'online'] }}"
       run_once: true # noqa: run-once[task] - one answer is enough
 
-    - name: Run the clone's site.yml, with the paths of the packages
+    - name: Run nanny.ops.site again, with the paths of the packages
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
-        play_book: "{{ molecule_scenario_directory }}/../../playbooks/site.yml"
+        play_book: nanny.ops.site
         play_vars:
           control_plane_wheelhouse: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/nanny-ops-*.tar') }}"
           agent_package: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/*.deb') }}"

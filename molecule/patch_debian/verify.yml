@@ -235,7 +235,7 @@
     - name: Run with a failing first host
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
-        play_book: "{{ molecule_scenario_directory }}/../../playbooks/patch.yml"
+        play_book: "{{ molecule_scenario_directory }}/../shared/patch.yml"
         play_vars: {patch_script_args: --no-such-option}
         play_fails: true
 
@@ -257,7 +257,7 @@
     - name: Run the playbook
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
-        play_book: "{{ molecule_scenario_directory }}/../../playbooks/patch.yml"
+        play_book: "{{ molecule_scenario_directory }}/../shared/patch.yml"
         play_options: [--limit, ct101]
         play_fails: true
 

@@ -1,3 +1,3 @@
 ---
 - name: Patch
-  ansible.builtin.import_playbook: ../../playbooks/patch.yml
+  ansible.builtin.import_playbook: ../shared/patch.yml

@@ -28,7 +28,7 @@
     - name: Order the changes that the dry run listed
       nanny.ops.order:
         hostname: "{{ inventory_hostname }}"
-        as_shown: "{{ shown.operation.id }}"
+        as_shown: "{{ shown.order.id }}"
         wait: false
       delegate_to: localhost
       register: waiting
@@ -39,10 +39,10 @@
 
     - name: Wait for the queued order to end
       nanny.ops.order_info:
-        operation_id: "{{ waiting.operation.id }}"
+        order_id: "{{ waiting.order.id }}"
       delegate_to: localhost
       register: ended
-      until: ended.operations[0].outcome != ""
+      until: ended.orders[0].outcome != ""
       retries: 60
       delay: 3
 
@@ -58,14 +58,14 @@
     - name: Expect the listed changes once, and the same first order
       ansible.builtin.assert:
         that:
-          - ended.operations[0].outcome == 'ok'
-          - shown.operation.package_list | length > 0
-          - ended.operations[0].package_list | map(attribute='name') | sort == names
-          - again.operation.id == shown.operation.id
+          - ended.orders[0].outcome == 'ok'
+          - shown.order.package_list | length > 0
+          - ended.orders[0].package_list | map(attribute='name') | sort == names
+          - again.order.id == shown.order.id
         fail_msg: "{{ [shown, ended] | to_json }}"
         quiet: true
       vars:
-        names: "{{ shown.operation.package_list | map(attribute='name') | sort }}"
+        names: "{{ shown.order.package_list | map(attribute='name') | sort }}"
 
     - name: Roll back
       ansible.builtin.include_tasks: tasks/roll.yml
@@ -81,6 +81,6 @@
 
     - name: Expect that nothing is left to do
       ansible.builtin.assert:
-        that: last.operation.outcome == 'nothing_to_do'
+        that: last.order.outcome == 'nothing_to_do'
         fail_msg: "{{ last | to_json }}"
         quiet: true

@@ -132,7 +132,7 @@ def playbook(site: Site, *, rolls_back: bool) -> tuple[int, str]:
 def shipped_playbook(site: Site, *, rolls_back: bool) -> tuple[int, str]:
     (site.home / "nanny.yml").write_text("plugin: nanny.ops.fleet\n")
     options = "" if rolls_back else "-e patch_rollback=never"
-    return _ansible(site, f"{ROOT}/playbooks/patch.yml -i nanny.yml -e careful=true {options}")
+    return _ansible(site, f"nanny.ops.patch -i nanny.yml -e careful=true {options}")
 
 
 def _ansible(site: Site, arguments: str) -> tuple[int, str]:

@@ -39,7 +39,7 @@ BOOT_ID = "/proc/sys/kernel/random/boot_id"
 #: Seconds for one run; it takes one minute on idle cores.
 PATIENCE = 600.0
 #: How an order is taken back by the task after the one that made it.
-BACK = {"kind": "reboot", "state": "cancelled", "operation_id": "{{ it.operation.id }}"}
+BACK = {"kind": "reboot", "state": "cancelled", "order_id": "{{ it.order.id }}"}
 
 
 @dataclass
@@ -270,7 +270,7 @@ def order_module_reboots_the_node_and_verifies_a_new_boot_id(site: Site, tmp_pat
     assert told["ordered"].how == "failed"
     assert "The task continues; nanny.ops.order_info shows" in told["ordered"].result["msg"]
     site.machine.await_boot(after=pid)
-    order_id = told["ordered"].result["operation"]["id"]
+    order_id = told["ordered"].result["order"]["id"]
     first = done(site.boss, order_id)
     assert first["status"] == "completed", first
     assert first["outcome"] == "ok", first
@@ -278,10 +278,10 @@ def order_module_reboots_the_node_and_verifies_a_new_boot_id(site: Site, tmp_pat
     told = ansible.play([module("waited", **again, timeout_seconds=300), module("the same", **again)])
     assert told.code == 0, told.said
     assert told.changes() == ["waited"], told.said
-    assert told["waited"].result["operation"]["outcome"] == "ok"
+    assert told["waited"].result["order"]["outcome"] == "ok"
     assert site.machine.must("cat", BOOT_ID) != boot
     ids = {one["id"] for one in site.boss.get("/api/reboots").json()["items"]}
-    assert ids == {order_id, told["waited"].result["operation"]["id"]}
+    assert ids == {order_id, told["waited"].result["order"]["id"]}
 
 
 def done(client: httpx.Client, reboot_id: str) -> dict[str, Any]:
@@ -303,12 +303,12 @@ def reboot_for_an_offline_agent_can_be_cancelled_or_expires(site: Site, tmp_path
     told = ansible.play([{**module("placed", **mine, wait=False), "register": "it"}, module("back", **BACK)])
     assert told.code == 0, told.said
     assert told.changes() == ["placed", "back"], told.said
-    assert told["back"].result["operation"]["status"] == "cancelled"
+    assert told["back"].result["order"]["status"] == "cancelled"
     soon = stamp(now() + timedelta(seconds=45))  # Ansible must start before it, also on a busy machine
     told = ansible.play([module("late", **mine, expires_at=soon)])
     assert told["late"].how == "failed"
     assert told["late"].changed is False, told.said
-    assert told["late"].result["operation"]["status"] == "expired", told.said
+    assert told["late"].result["order"]["status"] == "expired", told.said
     site.machine.must("systemctl", "start", "nanny-agent")
     assert site.machine.must("cat", BOOT_ID) == boot
 
@@ -326,4 +326,4 @@ def no_token_is_left_in_any_block_of_the_control_plane_disk(site: Site) -> None:
 
 def module(name: str, **options: Any) -> dict[str, Any]:
     """Return a task with the module ``operation``."""
-    return {"name": name, "nanny.ops.operation": options}
+    return {"name": name, "nanny.ops.order": options}

@@ -35,7 +35,7 @@ TASKS = """
   changed_when: true  # it writes
 
 - name: Leave a trace in the control plane
-  nanny.ops.package_exception:
+  nanny.ops.hold:
     url: {url}
     package: "{{{{ ansible_eda.event.nanny.detail.operation_id }}}}"
     reason: "followed up by {{{{ ansible_eda.event.meta.uuid }}}}"

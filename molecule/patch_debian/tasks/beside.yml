@@ -15,7 +15,7 @@
       - --limit=debian12
       - --extra-vars=patch_script={{ molecule_scenario_directory }}/files/slow
       - --extra-vars=patch_report_directory={{ molecule_ephemeral_directory }}/beside
-      - "{{ molecule_scenario_directory }}/../../playbooks/patch.yml"
+      - "{{ molecule_scenario_directory }}/../shared/patch.yml"
   environment:
     ANSIBLE_SSH_ARGS: -o ControlMaster=no -o ControlPath=none
   async: 300

@@ -4,8 +4,9 @@
 #   changed  host -> names of the tasks that changed something, in their order
 #   done     host -> names of all tasks that were done
 #   failed   list of {host, task, message}; includes rescued tasks
-# Requires play_book, an absolute path; takes play_vars (a dictionary), play_options (a list), play_fails (true where
-# it has to fail). play_vars is visible in the process list, so it must hold no secrets.
+# Requires play_book, an absolute path or a name in the collection; takes play_vars (a dictionary), play_options (a
+# list), play_fails (true where it has to fail).
+# play_vars is visible in the process list, so it must hold no secrets.
 - name: Create a file for the summary
   ansible.builtin.tempfile:
     path: "{{ molecule_ephemeral_directory }}"

@@ -20,7 +20,7 @@
 
 - name: Get the dry run
   nanny.ops.order_info:
-    operation_id: "{{ shown.operation.id }}"
+    order_id: "{{ shown.order.id }}"
   delegate_to: localhost
   register: orders
 
@@ -31,4 +31,4 @@
       identity: "{{ known.agents | map(attribute='agent_id') }}"
       health: "{{ known.agents | map(attribute='health_status') }}"
       settings: "{{ settings.results | map(attribute='content') }}"
-      dry_run: "{{ orders.operations[0] }}"
+      dry_run: "{{ orders.orders[0] }}"

@@ -1,6 +1,5 @@
 """The artefact that ansible-galaxy builds can be installed, and works from where it was installed."""
 
-import shutil
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -12,7 +11,6 @@ from tests.integration.collection.conftest import Ansible
 from tests.integration.control.conftest import Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.installed_collection import install_collection
-from tests.support.tree import ROOT
 
 Playbook = Callable[[str], tuple[int, str]]
 WARNING = "has no snapshot or backup, and cannot be rolled back"
@@ -118,11 +116,3 @@ def test_patch_warns_before_a_patch_without_a_snapshot(playbook: Playbook, optio
     before, refused, _ = printed.partition('"status": 422')
     assert refused, printed
     assert (WARNING in before) is warns
-
-
-def test_a_playbook_of_the_clone_reads_the_host_vars_beside_it(playbook: Playbook, tmp_path: Path) -> None:
-    folder = shutil.copytree(ROOT / "playbooks", tmp_path / "playbooks")
-    (folder / "host_vars").mkdir(exist_ok=True)
-    (folder / "host_vars/web1.yml").write_text("patch_exclude: no/package\n")
-    _, printed = playbook(f"{folder}/patch.yml -i nanny.yml --limit web1 -e careful=true")
-    assert '"status": 422' in printed

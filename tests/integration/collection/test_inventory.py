@@ -13,7 +13,6 @@ from tests.integration.collection.conftest import PATIENCE, Ansible, task
 from tests.integration.control.conftest import Agent, Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.processes import TIME_LIMIT
-from tests.support.tree import ROOT
 
 GUESTS = 1000
 #: Ansible is slow where all cores are busy; each of a test's programs has its own limit.
@@ -145,7 +144,7 @@ def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
     file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url, "kinds": ["host"]}))
     # No agent runs, so the order is one that the control plane refuses at once.
     options = ["-i", str(file), "--limit", "pve50", "-e", "patch_exclude=no/package", "--check"]
-    done = ansible.program("ansible-playbook", str(ROOT / "playbooks/patch.yml"), *options, NANNY_OPS_URL="")
+    done = ansible.program("ansible-playbook", "nanny.ops.patch", *options, NANNY_OPS_URL="")
     assert '"status": 422' in done.stdout, done.stdout
 
 
@@ -162,7 +161,7 @@ def test_an_excluded_guest_does_not_end_the_patch_playbook(
     exclusion = f"/api/proxmox/guests/{guest['id']}/exclusion"
     admin.put(exclusion).raise_for_status()
     options = ["-i", str(file), "--limit", "web1002", *way]
-    done = ansible.program("ansible-playbook", str(ROOT / "playbooks/patch.yml"), *options)
+    done = ansible.program("ansible-playbook", "nanny.ops.patch", *options)
     admin.delete(exclusion).raise_for_status()
     assert reason in done.stdout, done.stdout
     assert done.returncode == 0

@@ -97,20 +97,20 @@ def test_hold_module_adds_replaces_and_ends_a_package_hold(ansible: Ansible, adm
     held = {**where, "expires_at": "2099-01-01T00:00:00+00:00"}
     run = ansible.play(
         [
-            task("checked", "package_exception", check=True, reason="breaks", **held),
-            task("none yet", "package_exception_info", package="containerd"),
+            task("checked", "hold", check=True, reason="breaks", **held),
+            task("none yet", "hold_info", package="containerd"),
             task("held", "hold", check=False, reason="breaks", **held),
-            task("kept", "package_exception", reason="breaks", **held),
-            task("for another reason", "package_exception", reason="vendor", **held),
+            task("kept", "hold", reason="breaks", **held),
+            task("for another reason", "hold", reason="vendor", **held),
             task("shown", "hold_info", package="containerd"),
-            task("ended", "package_exception", state="absent", **where),
-            task("ended before", "package_exception", state="absent", **where),
-            task("no tag", "package_exception", package="containerd", scope="group", reason="x"),
+            task("ended", "hold", state="absent", **where),
+            task("ended before", "hold", state="absent", **where),
+            task("no tag", "hold", package="containerd", scope="group", reason="x"),
         ]
     )
     assert run.changes() == ["checked", "held", "for another reason", "ended"]
-    assert run["none yet"].result["exceptions"] == []
-    assert [one["reason"] for one in run["shown"].result["exceptions"]] == ["vendor"]
+    assert run["none yet"].result["holds"] == []
+    assert [one["reason"] for one in run["shown"].result["holds"]] == ["vendor"]
     assert run["for another reason"].result["ended"] == [run["held"].result["held"]["id"]]
     assert "tag" in run["no tag"].result["msg"]
     assert admin.get("/api/package-exceptions", params={"active": True}).json()["total"] == 0

@@ -68,20 +68,20 @@ def test_order_module_reports_changed_with_a_package_diff(ansible: Ansible, work
     run = ansible.play(
         [
             task("checked", "order", check=True, **mine, security_only=True, hooks=[]),
-            task("tried", "operation", **mine, mode="dry-run"),
+            task("tried", "order", **mine, mode="dry-run"),
             {
-                **task("done", "operation", check=False, **mine, output=True, idempotency_key="tonight"),
+                **task("done", "order", check=False, **mine, output=True, idempotency_key="tonight"),
                 "register": "it",
             },
             task("the same order", "order", **mine, idempotency_key="tonight"),
             task("shown", "order_info", order_id="{{ it.order.id }}"),
-            task("listed", "operation_info", **mine, mode="apply"),
-            task("too late", "operation", state="cancelled", operation_id="{{ it.operation.id }}"),
+            task("listed", "order_info", **mine, mode="apply"),
+            task("too late", "order", state="cancelled", order_id="{{ it.order.id }}"),
             {
                 "name": "looked up",
                 "ansible.builtin.set_fact": {
-                    "outcome": "{{ lookup('nanny.ops.report', it.operation.id).outcome }}",
-                    "newest": "{{ (lookup('nanny.ops.report', agent_id=it.operation.agent_id, mode='apply')).id }}",
+                    "outcome": "{{ lookup('nanny.ops.report', it.order.id).outcome }}",
+                    "newest": "{{ (lookup('nanny.ops.report', agent_id=it.order.agent_id, mode='apply')).id }}",
                     "names": "{{ it | nanny.ops.package_changes(security=true) | map(attribute='name') }}",
                 },
             },
@@ -94,18 +94,18 @@ def test_order_module_reports_changed_with_a_package_diff(ansible: Ansible, work
     assert run["done"].result["stdout"] == "done\n"
     assert run["done"].result["diff"]["before"] == "openssl 3.0.14-1\n"
     assert run["done"].result["diff"]["after"] == "openssl 3.0.15-1\n"
-    order = run["done"].result["operation"]["id"]
+    order = run["done"].result["order"]["id"]
     assert run["the same order"].result["order"]["id"] == order
-    assert run["shown"].result["operations"][0]["package_list"][0]["name"] == "openssl"
-    assert [one["id"] for one in run["listed"].result["operations"]] == [order]
+    assert run["shown"].result["orders"][0]["package_list"][0]["name"] == "openssl"
+    assert [one["id"] for one in run["listed"].result["orders"]] == [order]
     assert run["looked up"].result["ansible_facts"] == {"outcome": "ok", "newest": order, "names": ["openssl"]}
 
 
 def test_failed_order_fails_the_task_with_its_reason(ansible: Ansible, worker: Worker) -> None:
     worker.bad = True
-    run = ansible.play([task("patched", "operation", hostname="pve1-of-nobody"), task("never", "agent_info")])
+    run = ansible.play([task("patched", "order", hostname="pve1-of-nobody"), task("never", "agent_info")])
     assert run["patched"].how == "failed"
-    run = ansible.play([task("patched", "operation", agent_id=worker.agent.id)])
+    run = ansible.play([task("patched", "order", agent_id=worker.agent.id)])
     assert (run.code, run["patched"].how, run["patched"].changed) == (2, "failed", False)
     result = run["patched"].result
     assert result["record"] == result["order"]["record"]

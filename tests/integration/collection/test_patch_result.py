@@ -51,7 +51,7 @@ def test_a_collection_patches_and_names_the_reason_of_a_failure(
 ) -> None:
     agent = enrol(platform="debian", platform_family="debian")
     tasks = [
-        task(name, "operation", agent_id=agent.id, mode="apply") | {"ignore_errors": True}
+        task(name, "order", agent_id=agent.id, mode="apply") | {"ignore_errors": True}
         for name in ("patched", "failed", "explained")
     ]
 
@@ -66,9 +66,9 @@ def test_a_collection_patches_and_names_the_reason_of_a_failure(
         play = playing.result()
 
     assert play["patched"].changed
-    assert play["patched"].result["operation"]["outcome"] == "ok"
-    assert play["explained"].result["operation"]["explanation"]["cause"] == OPINION.cause
+    assert play["patched"].result["order"]["outcome"] == "ok"
+    assert play["explained"].result["order"]["explanation"]["cause"] == OPINION.cause
     for name in ("failed", "explained"):
         assert REASON.removesuffix(".").lower() in play[name].result["msg"].partition("Failure: ")[2].lower()
-    assert play["failed"].result["operation"]["explanation"] is None
-    assert admin.get(f"/api/patches/{failed}").json() == play["failed"].result["operation"]
+    assert play["failed"].result["order"]["explanation"] is None
+    assert admin.get(f"/api/patches/{failed}").json() == play["failed"].result["order"]

@@ -29,7 +29,7 @@ from tests.support.tree import ROOT
 CONTAINER, MACHINE = Guest("pve1", "lxc", 101), Guest("pve1", "qemu", 201)
 DAY = 86400
 LOOK = ["Datastore.Audit", "Pool.Audit", "Sys.Audit", "VM.Audit"]
-SEEING = ["updates", "backup_age", "guest_agents"]
+SEEING = ["updates", "guest_agents_audit"]
 JOBS = ["snapshots", "backups", "power", "machines"]
 
 
@@ -154,9 +154,11 @@ def test_read_only_token_is_forbidden_only_the_documented_sections(cluster: Clus
     assert {state for state, _ in found.values()} <= {"ok", "absent", "forbidden"}
 
 
-def test_token_with_all_read_options_is_forbidden_nothing(cluster: Cluster) -> None:
+def test_token_with_all_read_options_is_forbidden_only_what_the_helper_reads(cluster: Cluster) -> None:
     made = cluster.have(may=SEEING)
-    assert {state for state, _ in cluster.read(made).values()} <= {"ok", "absent"}
+    unread = {section for section, (state, _) in cluster.read(made).items() if state not in {"ok", "absent"}}
+    has_audit = "VM.Monitor" not in of_release(cluster.lab, "VM.GuestAgent.Audit")
+    assert unread == ({"guest.backup"} if has_audit else {"guest.backup", "guest.agent"})
     roles = cluster.admin.ask("get", "access/permissions", userid=made["token_id"])
     assert [path for path, held in roles.items() if "Sys.Modify" in held] == ["/nodes"]
 

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from nanny_ops.protocol.text.clock import now
-from tests.integration.collection.conftest import BIN, PATIENCE, Ansible, Play, task
+from tests.integration.collection.conftest import BIN, COLLECTIONS, PATIENCE, Ansible, Play, task
 from tests.integration.control.conftest import PASSWORD, Server, email, enrol_by, make_server, sign_in
 from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.tree import ROOT
@@ -133,10 +133,10 @@ def last_play(ansible: Ansible, server: Server, *options: str, lists: bool = Tru
     (ansible.home / "site.yml").write_text(yaml.safe_dump(inventory))
     program = ansible.home / "nanny-ops-admin"  # the real one needs systemd
     if not program.exists():
-        (ansible.home / "tasks").symlink_to(ROOT / "playbooks/tasks")
+        (ansible.home / "tasks").symlink_to(COLLECTIONS / "ansible_collections/nanny/ops/playbooks/tasks")
         program.write_text(f'#!/bin/sh\nexec env -i NANNY_DATA_DIR={server.data_dir} {BIN}/nanny-ops "$@"\n')
         program.chmod(0o755)
-    plays = yaml.safe_load((ROOT / "playbooks/site.yml").read_text())
+    plays = yaml.safe_load((COLLECTIONS / "ansible_collections/nanny/ops/playbooks/site.yml").read_text())
     last = [play for play in plays if play["name"].startswith("Token file")]
     return ansible.book(last, "-i", "site.yml", "-e", f"control_plane_admin={program}", *options, **environ)
 

@@ -1,4 +1,4 @@
-"""``playbooks/site.yml`` ends the token that it made, whatever becomes of the nodes: real Ansible, pretended roles."""
+"""``nanny.ops.site`` ends the token that it made, whatever becomes of the nodes: real Ansible, pretended roles."""
 
 import json
 import os
@@ -54,7 +54,8 @@ def collections(tmp_path: Path) -> Path:
         file = home / f"roles/{name}.yml"
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(f"---{text}" if text.startswith("\n") else f"---\n{text}\n")
-    (home / "plugins").symlink_to(ROOT / "ansible/collections/ansible_collections/nanny/ops/plugins")
+    for name in ("plugins", "playbooks"):
+        (home / name).symlink_to(ROOT / "ansible/collections/ansible_collections/nanny/ops" / name)
     return tmp_path / "collections"
 
 
@@ -71,7 +72,7 @@ def run_site(collections: Path, groups: dict[str, object], *more: str) -> subpro
     }
     environ |= {"ANSIBLE_COLLECTIONS_PATH": str(collections), "ANSIBLE_DEPRECATION_WARNINGS": "false"}
     program = Path(sys.executable).parent / "ansible-playbook"
-    argv = [program, ROOT / "playbooks/site.yml", "--inventory", home / "site.json", *more]
+    argv = [program, "nanny.ops.site", "--inventory", home / "site.json", *more]
     return subprocess.run(argv, env=environ, cwd=home, capture_output=True, text=True, timeout=110)
 
 

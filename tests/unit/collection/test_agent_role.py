@@ -124,6 +124,7 @@ def tasks(found: list[Any]) -> Iterator[dict[str, Any]]:
 
 def test_no_secret_becomes_a_file_of_the_controller_on_its_way() -> None:
     files = [*ROLE.parents[2].glob("*/tasks/*.yml"), *(ROOT / "playbooks" / "tasks").glob("*.yml")]
+    files += ROLE.parents[3].glob("playbooks/tasks/*.yml")
     hidden = [task for file in files for task in tasks(yaml.safe_load(file.read_text())) if task.get("no_log")]
     assert len(hidden) > 10
     for task in hidden:  # these two write what they bring to a file here first

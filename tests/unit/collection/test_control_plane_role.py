@@ -31,7 +31,7 @@ def test_role_options_match_the_control_plane_settings() -> None:
 
 @pytest.mark.parametrize(("authority", "file"), [("-----BEGIN", "/site/nanny-ops-ca.pem"), ("", "")])
 def test_ca_file_is_used_only_when_a_ca_certificate_exists(authority: str, file: str) -> None:
-    *_, agents, end, set_up, _, _ = yaml.safe_load((ROOT / "playbooks/site.yml").read_text())
+    *_, agents, end, set_up, _, _ = yaml.safe_load((SPECS.parents[3] / "playbooks/site.yml").read_text())
     told = {"inventory_dir": "/site", "control_plane_ca_certificate": authority}
     named = [
         agents["roles"][1]["agent_operator_ca_file"],

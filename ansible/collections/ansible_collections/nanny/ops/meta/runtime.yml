@@ -67,15 +67,6 @@ plugin_routing:
       action_plugin: nanny.ops.checked
     window_info:
       action_plugin: nanny.ops.checked
-    # Former names
-    operation:
-      redirect: nanny.ops.order
-    operation_info:
-      redirect: nanny.ops.order_info
-    package_exception:
-      redirect: nanny.ops.hold
-    package_exception_info:
-      redirect: nanny.ops.hold_info
 action_groups:
   nanny:
     - agent
@@ -92,12 +83,8 @@ action_groups:
     - investigation
     - investigation_info
     - notification
-    - operation
-    - operation_info
     - order
     - order_info
-    - package_exception
-    - package_exception_info
     - release_upgrade
     - rollout
     - rollout_info

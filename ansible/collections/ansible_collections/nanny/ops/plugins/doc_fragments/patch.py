@@ -201,7 +201,7 @@ options:
         description:
           - The systemd unit that must be active.
           - For the kind V(check), the file name of a script in the target's C(/etc/nanny-ops/checks.d) that must exit
-            with 0. That kind needs a control plane and an agent of version 0.9.0 or later.
+            with 0.
         type: str
       host:
         description: Address to connect to. Defaults to the target itself.

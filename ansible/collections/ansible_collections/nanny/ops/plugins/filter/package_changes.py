@@ -24,7 +24,7 @@ def _changes_of(order):
         raise AnsibleFilterError("nanny.ops.package_changes cannot read '%s' as the result of a patch" % (order,))
     if "results" in order:  # a task with a loop
         return [change for item in order["results"] for change in _changes_of(item)]
-    order = order.get("order", order.get("operation", order)) or {}
+    order = order.get("order", order) or {}
     where = {"target": order.get("target"), "agent_id": order.get("agent_id"), "operation_id": order.get("id")}
     return [{**item, **where} for item in order.get("package_list") or []]
 

@@ -257,7 +257,7 @@ def group_names(row):
     words += ["%s_%s" % (name, row[name]) for name in singles if row[name]]
     levels = row["pool"].split("/") if row["pool"] else []
     words += ["pool_" + "/".join(levels[: depth + 1]) for depth in range(len(levels))]
-    if row.get("condition"):  # a control plane before 0.7.0 has none
+    if row.get("condition"):
         words.append("condition_" + row["condition"]["state"])
     words += ["tag_" + tag for tag in row["tags"]]
     if row.get("unreachable_reason"):

@@ -44,8 +44,8 @@ EXAMPLES = r"""
 
 RETURN = r"""
 _raw:
-  description: The patches, each with C(outcome), C(package_list), C(report) and, from control plane version 0.9.0,
-    C(record). Empty if no patch matches.
+  description: The patches, each with C(outcome), C(package_list), C(report) and C(record). Empty if no patch
+    matches.
   type: list
   elements: dict
 """

@@ -372,7 +372,7 @@ def _refusal(method, path, response):
     try:
         content = response.read(CAP)
         error_body = json.loads(content)
-        if not isinstance(error_body, dict):  # it names no other program, and keeps the message of earlier releases
+        if not isinstance(error_body, dict):  # it names no other program
             error_body = {"error": ""}
     except (ValueError, OSError):
         error_body = None

@@ -17,8 +17,6 @@ from ansible_collections.nanny.ops.plugins.module_utils.pve_definition import CL
 PERMISSIONS = {
     "look": ("Datastore.Audit", "Pool.Audit", "Sys.Audit", "VM.Audit"),
     "updates": ("Sys.Modify",),
-    "backup_age": ("Datastore.AllocateSpace", "VM.Backup"),
-    "guest_agents": ("VM.GuestAgent.Audit",),
     "guest_agents_audit": ("VM.GuestAgent.Audit",),
     "snapshots": ("VM.Snapshot",),
     "backups": ("Datastore.AllocateSpace", "VM.Backup"),

@@ -48,7 +48,7 @@ options:
     description:
       - Names of binary or source packages. All packages of one source package are downgraded together.
       - For an image of a Compose project, write V(image:nginx) and set O(allow_vendor).
-      - For a node, V(kernel) pins the previous kernel. The node is not rebooted. This needs version 0.9.0 or later.
+      - For a node, V(kernel) pins the previous kernel. The node is not rebooted.
       - In a playbook that runs repeatedly, write C(NAME=VERSION) with the faulty version. A name without a version
         would later downgrade the corrected version too.
       - Unlike with apt, C(VERSION) is the version to remove. If you give the previous version, the module fails.
@@ -127,7 +127,7 @@ record:
   description:
     - The result as labelled fields, in the same order as in e-mails, the command line and the console.
     - RV(ignore:msg) has the same fields as lines of text.
-    - Null if the downgrade is still running, and from a control plane before 0.9.0.
+    - Null if the downgrade is still running.
   returned: if a downgrade was started
   type: dict
   version_added: 0.9.0

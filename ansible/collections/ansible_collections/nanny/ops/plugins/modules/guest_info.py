@@ -64,16 +64,16 @@ guests:
         - V(given_up) means that patches are suspended after repeated failures. V(unknown) means that no health check
           confirmed the guest's health.
       type: dict
-      returned: from control planes of version 0.7.0 on
+      returned: always
       sample: {state: needs_repair, since: "2027-01-31T02:00:00.000Z"}
     story:
       description:
         - The failure details, with C(symptom), C(log_line), C(cause), C(held), C(lost_data) and C(next_step).
-        - From control plane version 0.9.0, C(record) has the details as labelled fields, as in
+        - C(record) has the details as labelled fields, as in
           RV(nanny.ops.order#module:record).
         - Null unless the guest needs attention, or an update is still held after a failure.
       type: dict
-      returned: from control planes of version 0.7.0 on
+      returned: always
       sample: {symptom: shop.service has failed.}
 """
 

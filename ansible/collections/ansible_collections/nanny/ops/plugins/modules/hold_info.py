@@ -41,7 +41,7 @@ holds:
   returned: success
   type: list
   elements: dict
-  contains: &fields
+  contains:
     id:
       description: Its ID.
       type: str
@@ -67,12 +67,6 @@ holds:
       type: bool
       returned: always
       sample: true
-exceptions:
-  description: The former name of RV(holds).
-  returned: success
-  type: list
-  elements: dict
-  contains: *fields
 """
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
@@ -85,7 +79,7 @@ def work(module, plane):
     wanted = module.params["package"]
     holds = plane.every("exceptions", active=True if module.params["active"] else None)
     matching = [row for row in holds if not wanted or row["package"] == wanted]
-    return {"changed": False, "holds": matching, "exceptions": matching}
+    return {"changed": False, "holds": matching}
 
 
 def main():

@@ -73,27 +73,27 @@ images:
     version:
       description: The version that runs; empty if the image's labels have none.
       type: str
-      returned: from control planes of version 0.4.0 on
+      returned: always
       sample: 1.27.0
     newest_version:
       description: The version of a pending image; empty if it is unknown.
       type: str
-      returned: from control planes of version 0.4.0 on
+      returned: always
       sample: 1.27.1
     notes_url:
       description: The link to the release notes; empty if the image's labels have none.
       type: str
-      returned: from control planes of version 0.4.0 on
+      returned: always
       sample: https://github.com/nginx/nginx/releases
     newer_tag:
       description: The newest tag of the same form and major version; empty if none is known.
       type: str
-      returned: from control planes of version 0.4.0 on
+      returned: always
       sample: 16.4-alpine
     newer_major_tag:
       description: The newest tag of the same form with a higher major version; empty if none is known.
       type: str
-      returned: from control planes of version 0.4.0 on
+      returned: always
       sample: 17.2-alpine
 """
 

@@ -11,7 +11,7 @@ module: notification
 short_description: Send reports and alerts by e-mail, to a URL or to a monitor
 version_added: 0.7.0
 description:
-  - Adds, changes or removes a notification. The token needs the scope C(admin), and the control plane version 0.7.0.
+  - Adds, changes or removes a notification. The token needs the scope C(admin).
   - The module sends no message. To send a test message, run C(nanny-ops notification test NAME).
 author:
   - The authors of nanny-ops (@nanny-ops)

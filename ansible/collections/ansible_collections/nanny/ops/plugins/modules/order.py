@@ -43,7 +43,6 @@ options:
   order_id:
     description: ID of the nanny-ops task, for O(state=cancelled).
     type: str
-    aliases: [operation_id]
   agent_id:
     description: ID of the node's agent. If the target is the node itself, this option or O(hostname) is required.
     type: str
@@ -149,7 +148,7 @@ order:
   description: The nanny-ops task, with its packages and report.
   returned: except for a reboot in check mode
   type: dict
-  contains: &fields
+  contains:
     id:
       description: The ID of the task.
       type: str
@@ -187,17 +186,12 @@ order:
       type: dict
       returned: for a finished patch
       sample: {reboot_required: false}
-operation:
-  description: The former name of RV(order).
-  returned: except for a reboot in check mode
-  type: dict
-  contains: *fields
 record:
   description:
     - The result as labelled fields, in the same order as in e-mails, the command line and the console.
     - RV(ignore:msg) has the same fields as lines of text.
     - In a template, write C(field['values']), because C(field.values) is a method of the dictionary.
-    - Null for a reboot, and from a control plane before 0.9.0.
+    - Null for a reboot.
   returned: after waiting for the result
   type: dict
   version_added: 0.9.0
@@ -238,7 +232,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS, warn
 SPEC = {
     "kind": {"type": "str", "choices": ["patch", "reboot"], "default": "patch"},
     "state": {"type": "str", "choices": ["present", "cancelled"], "default": "present"},
-    "order_id": {"type": "str", "aliases": ["operation_id"]},
+    "order_id": {"type": "str"},
     "guest": {"type": "str"},
     "cluster": {"type": "str"},
     "agent_id": {"type": "str"},
@@ -260,17 +254,13 @@ def work(module, plane):
     target = target_of(plane, module.params)
     rebooting = module.params["kind"] == "reboot"
     if rebooting and module.check_mode:
-        return {"changed": True, **_returned(None)}
+        return {"changed": True, "order": None}
     place = _place_reboot if rebooting else _place_patch
     order = place(module, plane, target)
     if not (module.params["wait"] or module.check_mode):
-        return {"changed": True, **_returned(order)}
+        return {"changed": True, "order": order}
     known = has_ended(order)  # placed earlier with the same idempotency_key, so nothing changes
     return _to_result(module, plane, _wait(module, plane, order["id"]), known)
-
-
-def _returned(order):
-    return {"order": order, "operation": order}
 
 
 def _place_patch(module, plane, target):
@@ -301,7 +291,7 @@ def _wait(module, plane, order_id):
     order = wait(lambda: _get(module, plane, order_id), has_ended, timeout, plane.clock, time.sleep)
     if not has_ended(order):
         msg = "After %d s, the task %s is still %s. The task continues; nanny.ops.order_info shows its status."
-        module.fail_json(msg=msg % (timeout, order_id, order["status"]), changed=True, **_returned(order))
+        module.fail_json(msg=msg % (timeout, order_id, order["status"]), changed=True, order=order)
     return order
 
 
@@ -310,7 +300,7 @@ def _to_result(module, plane, order, known):
     changed = done and (order["mode"] == "apply" or module.check_mode) if "mode" in order else True
     reason = order["reason" if "mode" in order else "explanation"]  # a reboot's ``reason`` is why it was requested
     name = name_of(plane, module.params, order)
-    result = {"changed": changed and not known, **_returned(order), **result_of(name, order, reason)}
+    result = {"changed": changed and not known, "order": order, **result_of(name, order, reason)}
     if "mode" in order:
         result["diff"] = diff_of(order)
         result.update(_output(module, plane, order["id"]))
@@ -345,7 +335,7 @@ def _cancel(module, plane):
         name = "cancel " + module.params["kind"]
         place = "reboot_id" if module.params["kind"] == "reboot" else "operation_id"
         order = plane.ask(name, repeat=True, **{place: order["id"]})
-    return {"changed": changed, **_returned(order)}
+    return {"changed": changed, "order": order}
 
 
 def main():

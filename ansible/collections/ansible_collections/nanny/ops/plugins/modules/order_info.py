@@ -27,7 +27,6 @@ options:
   order_id:
     description: Only the task with this ID, with all details.
     type: str
-    aliases: [operation_id]
   agent_id:
     description: Only tasks for this agent.
     type: str
@@ -67,7 +66,7 @@ orders:
   returned: success
   type: list
   elements: dict
-  contains: &fields
+  contains:
     id:
       description: The ID of the task.
       type: str
@@ -102,21 +101,15 @@ orders:
     record:
       description: The result as labelled fields, as in RV(nanny.ops.order#module:record).
       type: dict
-      returned: when O(order_id) is a finished patch, from control plane version 0.9.0
+      returned: when O(order_id) is a finished patch
       version_added: 0.9.0
-operations:
-  description: The former name of RV(orders).
-  returned: success
-  type: list
-  elements: dict
-  contains: *fields
 """
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 
 SPEC = {
     "kind": {"type": "str", "choices": ["patch", "reboot"], "default": "patch"},
-    "order_id": {"type": "str", "aliases": ["operation_id"]},
+    "order_id": {"type": "str"},
     "agent_id": {"type": "str"},
     "vmid": {"type": "int"},
     "status": {
@@ -142,7 +135,7 @@ def work(module, plane):
 
 
 def _to_result(orders):
-    return {"changed": False, "orders": orders, "operations": orders}
+    return {"changed": False, "orders": orders}
 
 
 def main():

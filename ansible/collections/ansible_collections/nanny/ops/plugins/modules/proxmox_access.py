@@ -106,10 +106,8 @@ options:
       - Permissions in addition to read access.
       - V(updates) reads pending updates of nodes. It requires C(Sys.Modify) on C(/nodes), which also allows changing
         their network.
-      - V(backup_age) reads the newest backups of guests.
-      - V(guest_agents) queries the guest agents of virtual machines. On Proxmox VE 8 it requires C(VM.Monitor), which
-        allows more.
-      - V(guest_agents_audit) does the same with C(VM.GuestAgent.Audit), and grants nothing on Proxmox VE 8.
+      - V(guest_agents_audit) queries the guest agents of virtual machines with C(VM.GuestAgent.Audit). It grants
+        nothing on Proxmox VE 8.
       - V(snapshots) creates, removes and rolls back to snapshots.
       - V(backups) creates backups.
       - V(power) starts, stops and reboots guests, and starts them after a rollback.
@@ -119,7 +117,7 @@ options:
         a role with the suffix C(Audit) lets the token list all guests.
     type: list
     elements: str
-    choices: [backup_age, backups, guest_agents, guest_agents_audit, machines, power, rehearsals, snapshots, updates]
+    choices: [backups, guest_agents_audit, machines, power, rehearsals, snapshots, updates]
     default: []
   guests:
     description: Limit access to these paths, such as V(/vms/101) or V(/pool/web), instead of all guests.
@@ -248,9 +246,7 @@ SPEC = {
         "type": "list",
         "elements": "str",
         "choices": [
-            "backup_age",
             "backups",
-            "guest_agents",
             "guest_agents_audit",
             "machines",
             "power",

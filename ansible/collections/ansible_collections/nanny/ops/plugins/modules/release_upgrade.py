@@ -89,7 +89,6 @@ record:
   description:
     - The result as labelled fields, in the same order as in e-mails, the command line and the console.
     - RV(ignore:msg) has the same fields as lines of text.
-    - Null from a control plane before 0.9.0.
   returned: when the upgrade ended, except in check mode
   type: dict
   version_added: 0.9.0

@@ -34,7 +34,7 @@ options:
   details:
     description:
       - Add C(plan) and C(targets) to each rollout.
-      - From control plane version 0.9.0, a finished target has a C(record), as in RV(nanny.ops.order#module:record).
+      - A finished target has a C(record), as in RV(nanny.ops.order#module:record).
     type: bool
     default: false
   limit:

@@ -233,7 +233,7 @@ def work(module, plane):
 
 
 def _definition(schedule):
-    definition = {name: schedule[name] for name in SCHEDULE if name in schedule}  # an older control plane has fewer
+    definition = {name: schedule[name] for name in SCHEDULE}
     if schedule.get("time"):
         definition.update((name, schedule[name]) for name in SCHEDULE_TIME)
     return definition

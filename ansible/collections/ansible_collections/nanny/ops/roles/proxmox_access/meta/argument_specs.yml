@@ -32,13 +32,9 @@ argument_specs:
           - V(updates) reads pending updates of nodes, with C(Sys.Modify) on C(/nodes), which also allows changes.
           - V(guest_agents_audit) queries guest agents in virtual machines, with C(VM.GuestAgent.Audit). On Proxmox VE 8
             it grants nothing, and the agent's helper queries them.
-          - V(guest_agents) does the same, but on Proxmox VE 8 with C(VM.Monitor), which also runs commands.
-          - V(backup_age) reads the newest backup of each guest, with C(VM.Backup) and C(Datastore.AllocateSpace), which
-            also delete backups.
-          - Only older agents need V(guest_agents) and V(backup_age). The helper of newer agents reads this data.
         type: list
         elements: str
-        choices: [backup_age, guest_agents, guest_agents_audit, updates]
+        choices: [guest_agents_audit, updates]
         default: []
       proxmox_access_jobs:
         description:

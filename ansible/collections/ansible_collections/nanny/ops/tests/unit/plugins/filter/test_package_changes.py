@@ -14,9 +14,7 @@ ORDER = {"id": "patch-1", "target": "lxc:101", "agent_id": "a", "package_list": 
 WHERE = {"target": "lxc:101", "agent_id": "a", "operation_id": "patch-1"}
 
 
-@pytest.mark.parametrize(
-    "given", [ORDER, [ORDER], {"operation": ORDER}, {"results": [{"operation": ORDER}, {"operation": None}]}]
-)
+@pytest.mark.parametrize("given", [ORDER, [ORDER], {"order": ORDER}, {"results": [{"order": ORDER}, {"order": None}]}])
 def test_packages_are_found_wherever_they_are(given):
     assert package_changes(given) == [{**SSL, **WHERE}, {**TREE, **WHERE}]
 
