@@ -170,7 +170,7 @@
       vars: &patch
         play_book: nanny.ops.patch
         play_options: [--check, --inventory, "{{ molecule_ephemeral_directory }}/nanny.yml"]
-        play_vars: {patch_hosts: nanny_lxc, patch_only: [nanny-demo-tls]}
+        play_vars: {patch_hosts: nanny_lxc, patch_only: [nanny-demo-tls], patch_recheck_minutes: 0}
 
     - name: Expect changes to be reported but not applied
       ansible.builtin.include_tasks: tasks/versions.yml
@@ -178,7 +178,7 @@
     - name: Expect the first version
       ansible.builtin.assert:
         that:
-          - played.changed.values() | flatten == ["Patch through the agent"] * 3
+          - played.changed.values() | flatten == ["List the updates of each guest"] * 3
           - versions['nanny-demo-tls'] == '3.0.1-1'
           - upgrades == 0
         fail_msg: "{{ versions | to_json }} {{ upgrades }} {{ played | to_json }}"
@@ -198,7 +198,7 @@
     - name: Expect only that package to change
       ansible.builtin.assert:
         that:
-          - played.changed.values() | flatten == ["Patch through the agent"] * 3
+          - played.changed.values() | flatten == ["Patch the guests in a rollout with snapshot and rollback"]
           - versions['nanny-demo-tls'] == '3.0.1-1+deb12u1'
           - versions['nanny-demo-lib'] == '2.4-1'
           - upgrades == 1

@@ -19,6 +19,22 @@
       {{ nanny_agent_id | default(nanny.agent_id if nanny is defined and nanny.kind == 'host' else '') }}
   when: nanny_agent_id is defined or nanny_guest_id is defined or (nanny | default({})).kind is defined
 
+- name: Refuse an identity that belongs to a host of another name
+  nanny.ops.agent_info:
+    agent_id: "{{ (rotate_status.stdout | from_json).agent_id }}"
+    hostname: "{{ inventory_hostname }}"
+  delegate_to: localhost
+  vars:
+    ansible_become: false
+    ansible_connection: local
+    ansible_pipelining: true
+    ansible_python_interpreter: "{{ ansible_playbook_python }}"
+    ansible_remote_tmp: "{{ lookup('ansible.builtin.config', 'DEFAULT_LOCAL_TMP') }}"
+    ansible_shell_executable: /bin/sh
+    ansible_shell_type: sh
+  check_mode: false
+  when: nanny_agent_id is undefined and (nanny | default({})).kind is undefined
+
 - name: List the agent's tokens
   nanny.ops.token_info:
   delegate_to: localhost

@@ -171,7 +171,8 @@ def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Se
     # The selection is right for these, and their reason has the way out.
     hindered = [one for one in skipped if one.why in {"unknown", "no_agent", "refused"}]
     if skipped:
-        first = (hindered or skipped)[0]
+        # Clients count an exclusion as success, so it must not hide a guest that is stopped.
+        first = min(hindered or skipped, key=lambda one: (one.why == "template", one.why == "excluded"))
         details["left_out"] = {"name": first.name, "why": first.why, "reason": first.reason}
         cause = f"{first.name} is skipped: {first.reason}"
     reason = " ".join([*warnings, cause])

@@ -13,7 +13,6 @@ from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.installed_collection import install_collection
 
 Playbook = Callable[[str], tuple[int, str]]
-WARNING = "has no snapshot or backup, and cannot be rolled back"
 
 
 @pytest.fixture(scope="module")
@@ -97,22 +96,3 @@ def test_night_refuses_a_restriction_that_it_would_ignore(
     assert code != 0
     assert advice in printed
     assert admin.get("/api/rollouts").json()["items"] == []
-
-
-@pytest.mark.parametrize(
-    ("options", "warns"),
-    [
-        ("web1", True),
-        ("web1 -e careful=true -e patch_protect=none", True),
-        ("pve1 -e patch_careful=true", True),
-        ("web1,pve1 -e careful=true", False),
-        ("web1 -e patch_protect=require-snapshot", False),
-        ("web1 -e patch_mode=dry-run", False),
-    ],
-)
-def test_patch_warns_before_a_patch_without_a_snapshot(playbook: Playbook, options: str, warns: bool) -> None:
-    # The control plane refuses this exclusion at once, so nothing waits for the node.
-    _, printed = playbook(f"nanny.ops.patch -i nanny.yml -e patch_exclude=no/package --limit {options}")
-    before, refused, _ = printed.partition('"status": 422')
-    assert refused, printed
-    assert (WARNING in before) is warns

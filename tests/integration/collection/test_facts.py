@@ -69,15 +69,10 @@ def trial(tmp_path: Path) -> Iterator[Trial]:
         server.shutdown()
 
 
-@pytest.mark.parametrize("careful", ["false", "true"])
-def test_a_fact_does_not_choose_the_control_plane(trial: Trial, careful: str) -> None:
+def test_a_fact_does_not_choose_the_control_plane(trial: Trial) -> None:
     first = {"nanny": GUEST["nanny"] | {"guest_id": "guest-2", "vmid": 102}}
     trial.hosts({"nanny_control_plane": {"url": trial.elsewhere}}, GUEST, first=first)
-    batch = '{"patch_batches": "100%"}'
-    limit = ("--limit", "web1") if careful == "false" else ()  # with careful, another host reads the variable
-    trial.refuses(
-        "nanny_control_plane", trial.playbook(), "nanny.ops.patch", "-e", f"careful={careful}", "-e", batch, *limit
-    )
+    trial.refuses("nanny_control_plane", trial.playbook(), "nanny.ops.patch")
 
 
 def test_a_cached_fact_does_not_choose_the_target(trial: Trial) -> None:

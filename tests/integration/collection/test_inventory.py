@@ -141,16 +141,16 @@ def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
     ansible: Ansible, fleet: Agent, tmp_path: Path
 ) -> None:
     file = tmp_path / "nanny.yml"
-    file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url, "kinds": ["host"]}))
+    file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url}))
     # No agent runs, so the order is one that the control plane refuses at once.
-    options = ["-i", str(file), "--limit", "pve50", "-e", "patch_exclude=no/package", "--check"]
-    done = ansible.program("ansible-playbook", "nanny.ops.patch", *options, NANNY_OPS_URL="")
+    options = ["-i", str(file), "--limit", "web1001", "-e", "patch_exclude=no/package", "--check"]
+    done = ansible.program("ansible-playbook", "nanny.ops.patch", *options, NANNY_URL="")
     assert '"status": 422' in done.stdout, done.stdout
 
 
 @pytest.mark.parametrize(
     ("way", "reason"),
-    [((), "web1002 is excluded"), (("-v", "-e", "careful=true"), "web1002 is skipped: It is excluded")],
+    [(("--check",), "web1002 is excluded"), ((), "web1002 is skipped: It is excluded")],
 )
 def test_an_excluded_guest_does_not_end_the_patch_playbook(
     ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path, way: tuple[str, ...], reason: str

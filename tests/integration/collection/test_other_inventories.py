@@ -1,6 +1,7 @@
 """The playbooks with inventories that admins already have: other host names, and variables for all hosts."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -9,9 +10,10 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.integration.collection.conftest import Ansible
+from tests.integration.collection.conftest import PATIENCE, Ansible
 from tests.integration.control.conftest import Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.usefixtures("guests")
 #: Each of these breaks a task on the controller that inherits it.
@@ -33,18 +35,19 @@ WEB = {"web1.example.com": {"proxmox_vmid": 101, "proxmox_vmtype": "lxc", "proxm
 
 @pytest.fixture(scope="module")
 def guests(server: Server, admin: httpx.Client) -> None:
-    """A node has reported web1, db1 and two guests named app.
+    """A node has reported web1, db1, the stopped guest zoo, and two guests named app.
 
     web1 is excluded, so that a rollout names it and waits for no agent.
     """
     rows = [
         {**LXC, "name": name, "vmid": vmid, "lxc_id": f"lxc/{vmid}", "node": "pve1"}
-        for vmid, name in ((101, "web1"), (102, "db1"), (103, "app"), (903, "app"))
+        for vmid, name in ((101, "web1"), (102, "db1"), (103, "app"), (104, "zoo"), (903, "app"))
     ]
+    rows[3]["status"] = "stopped"
     report = {"at": datetime.now(UTC).isoformat(), "node": "pve1", "nodes": [{**NODE, "name": "pve1"}]}
     report |= {
-        "cluster": {**CLUSTER, "nodes": 1, "guests": [101, 102, 103, 903]},
-        "guests": [101, 102, 103, 903],
+        "cluster": {**CLUSTER, "nodes": 1, "guests": [101, 102, 103, 104, 903]},
+        "guests": [101, 102, 103, 104, 903],
         "lxc": rows,
     }
     agent = enrol_by(server, admin, "pve1", platform="debian", platform_family="debian")
@@ -68,7 +71,7 @@ def run(ansible: Ansible, hosts: dict[str, Any], *arguments: str, group: str = "
 
 def test_patch_finds_the_guest_and_skips_the_other_hosts(ansible: Ansible) -> None:
     hosts = {"pve1": {}, "localhost": {}, "printer": {}} | WEB
-    code, printed = run(ansible, hosts, "nanny.ops.patch", "-e", "careful=true")
+    code, printed = run(ansible, hosts, "nanny.ops.patch")
     assert code == 0, printed
     assert "web1 is skipped: It is excluded" in printed
     assert "db1" not in printed
@@ -78,7 +81,7 @@ def test_patch_finds_the_guest_and_skips_the_other_hosts(ansible: Ansible) -> No
 
 
 def test_patch_goes_on_without_a_guest_that_it_cannot_identify_and_then_fails(ansible: Ansible) -> None:
-    code, printed = run(ansible, {"shop": {"proxmox_vmid": 102}} | WEB, "nanny.ops.patch", "-e", "careful=true")
+    code, printed = run(ansible, {"shop": {"proxmox_vmid": 102}} | WEB, "nanny.ops.patch")
     assert code == 2, printed
     assert "web1 is skipped: It is excluded" in printed
     assert "shop: The guest db1 (102 on pve1" in printed
@@ -86,21 +89,50 @@ def test_patch_goes_on_without_a_guest_that_it_cannot_identify_and_then_fails(an
 
 def test_patch_refuses_a_host_into_which_two_guests_may_be_merged(ansible: Ansible) -> None:
     hosts = {"app": {"proxmox_vmid": 903, "proxmox_name": "app"}} | WEB
-    code, printed = run(ansible, hosts, "nanny.ops.patch", "-e", "careful=true")
+    code, printed = run(ansible, hosts, "nanny.ops.patch")
     assert code == 2, printed
     assert "app: Several guests are named app" in printed
 
 
+@pytest.mark.parametrize("others", [{}, WEB, {"web1": {"patch_holds": [{"name": "vim"}]}}])
+def test_patch_fails_if_its_guests_are_stopped(ansible: Ansible, others: dict[str, Any]) -> None:
+    code, printed = run(ansible, others | {"zoo": {}}, "nanny.ops.patch")
+    assert code == 2, printed
+    assert "zoo is skipped" in printed
+    assert "Nothing was patched" in printed
+
+
+@pytest.mark.parametrize(("options", "reboot"), [((), "never"), (("-e", "careful=true"), "if-required")])
+def test_patch_starts_a_rollout_with_the_safeguards_and_fails_with_it(
+    ansible: Ansible, admin: httpx.Client, options: tuple[str, ...], reboot: str
+) -> None:
+    def started() -> list[dict[str, Any]]:
+        assert not playing.done(), playing.result()[1]
+        return [row for row in admin.get("/api/rollouts").json()["items"] if not row["finished_at"]]
+
+    hosts: dict[str, Any] = {"db1": {"patch_exclude": "a,b", "patch_holds": [{"name": "c", "reason": "no"}]}}
+    with ThreadPoolExecutor() as pool:
+        playing = pool.submit(run, ansible, hosts, "nanny.ops.patch", *options)
+        (rollout,) = until(started, seconds=PATIENCE, pause=0.5)
+        admin.post(f"/api/rollouts/{rollout['id']}/abort", json={}).raise_for_status()
+        code, printed = playing.result()
+    request = admin.get(f"/api/rollouts/{rollout['id']}").json()["request"]
+    policy = request["policy"]
+    assert (policy["protect"], [probe["kind"] for probe in policy["probes"]]) == ("prefer-snapshot", ["services"])
+    assert (request["reboot"], request["rings"][0]["canary"], policy["exclude"]) == (reboot, True, ["a", "b", "c"])
+    assert code == 2, printed
+
+
 def test_check_mode_asks_for_a_dry_run_of_the_guest(ansible: Ansible) -> None:
     # The control plane refuses this exclusion at once, so nothing waits for the node.
-    _, printed = run(ansible, {"db1": {}}, "nanny.ops.patch", "--check", "-e", "careful=true patch_exclude=no/package")
+    _, printed = run(ansible, {"db1": {}}, "nanny.ops.patch", "--check", "-e", "patch_exclude=no/package")
     assert '"status": 422' in printed
 
 
 def test_patch_shows_a_token_error_no_more_often_than_any_failed_task(ansible: Ansible) -> None:
     (ansible.home / "hosts.json").write_text(json.dumps({"debian": {"hosts": WEB}}))
     (ansible.home / "token.json").write_text("broken")
-    argv = ("ansible-playbook", "-i", str(ansible.home / "hosts.json"), "nanny.ops.patch", "-e", "careful=true")
+    argv = ("ansible-playbook", "-i", str(ansible.home / "hosts.json"), "nanny.ops.patch")
     done = replace(ansible, url="", token="").program(*argv, NANNY_TOKEN_FILE=str(ansible.home / "token.json"))
     assert done.returncode == 2
     assert (done.stdout + done.stderr).count("is not JSON") in (1, 2)  # ansible-core 2.19 prints each failure twice
@@ -108,7 +140,7 @@ def test_patch_shows_a_token_error_no_more_often_than_any_failed_task(ansible: A
 
 @pytest.mark.parametrize("hosts", [{"pve1": {}, "printer": {}}, {}])
 def test_patch_fails_without_a_guest(ansible: Ansible, hosts: dict[str, Any]) -> None:
-    code, printed = run(ansible, hosts, "nanny.ops.patch", "-e", "careful=true")
+    code, printed = run(ansible, hosts, "nanny.ops.patch")
     assert code != 0
     assert "Nothing was patched" in printed
 

@@ -100,32 +100,38 @@ def test_a_rollout_is_started_once_and_controlled_by_its_name(ansible: Ansible, 
             task("started", "rollout", **rollout),
             task("kept", "rollout", **rollout),
             task("other", "rollout", **rollout, security_only=True) | FAILS,
-            task("approved", "rollout", name="january", state="approved", plan_hash="{{ checked.plan.hash }}"),
+            task(
+                "approved", "rollout", name="january", state="approved", plan_hash="{{ checked.plan.hash }}", wait=False
+            ),
             task("paused", "rollout", check=False, name="january", state="paused"),
-            task("waited", "rollout", **rollout, wait=True) | FAILS,
-            task("resumed", "rollout", name="january", state="resumed"),
-            task("aborted", "rollout", name="january", state="aborted", wait=True),
+            task("waited", "rollout", **rollout) | FAILS,
+            task("resumed", "rollout", name="january", state="resumed", wait=False),
+            task("aborted", "rollout", name="january", state="aborted"),
             task("aborted before", "rollout", name="january", state="aborted"),
             task("shown", "rollout_info", name="january", details=True),
+            task("again", "rollout", **rollout),
+            task("ended", "rollout", name="january", state="aborted"),
         ],
         ANSIBLE_PIPELINING="true",
     )
     assert run.code == 0, run.said
-    assert run.changes() == ["checked", "started", "approved", "paused", "resumed", "aborted"]
+    assert run.changes() == ["checked", "started", "approved", "paused", "resumed", "aborted", "again", "ended"]
     assert "a different policy; use a new name" in run["other"].result["msg"]
     assert run["paused"].result["diff"]["after"]["state"] == "paused"
+    assert run["again"].result["rollout"]["id"] != run["started"].result["rollout"]["id"]
+    assert run["waited"].how == "failed"
     assert "is paused" in run["waited"].result["msg"]
     (shown,) = run["shown"].result["rollouts"]
     assert (shown["state"], len(shown["targets"])) == ("aborted", 1)
     assert shown["targets"][0]["record"]["headline"]
 
 
-def test_a_careful_rollout_is_filled_in_by_the_control_plane(ansible: Ansible, host: dict[str, Any]) -> None:
-    rollout = {"careful": True, "approvers": 1, "probes": [{"kind": "tcp", "port": 22}], **host}
+def test_a_rollout_is_filled_in_by_the_control_plane(ansible: Ansible, host: dict[str, Any]) -> None:
+    rollout = {"careful": False, "approvers": 1, "probes": [{"kind": "tcp", "port": 22}], **host}
     run = ansible.play(
         [
             task("checked", "rollout", check=True, **rollout),
-            task("nameless", "rollout", **rollout | {"careful": False}) | FAILS,
+            task("nameless", "rollout", state="paused") | FAILS,
             task("started", "rollout", name="february", **rollout),
             task("kept", "rollout", name="february", **rollout),
             task("aborted", "rollout", name="february", state="aborted"),

@@ -93,6 +93,8 @@ def relocate(collection: Path) -> None:
 
 @pytest.fixture
 def site(tmp_path: Path, server: Server, admin: httpx.Client, ansible: Ansible, enrol: Callable[..., Agent]) -> Site:
+    for earlier in admin.get("/api/agents").json()["items"]:  # of earlier tests, with the same host names
+        admin.post(f"/api/agents/{earlier['agent_id']}/revoke").raise_for_status()
     relocate(tmp_path / "copy/ansible_collections/nanny/ops")
     for name, text in PROGRAMS.items():
         write(tmp_path / "bin" / name, f"#!/bin/sh\n{text}\n")
@@ -101,7 +103,7 @@ def site(tmp_path: Path, server: Server, admin: httpx.Client, ansible: Ansible, 
         python = tmp_path / host / "python"
         write(python, f'#!/bin/sh\ncd {python.parent}\nPATH={tmp_path}/bin:$PATH exec {sys.executable} "$@"\n')
         hosts[host] = {"ansible_connection": "local", "ansible_python_interpreter": str(python)}
-    agents = {node: enrol().id for node in ("pve1", "pve2")}
+    agents = {node: enrol(node).id for node in ("pve1", "pve2")}
     write(tmp_path / "pmxcfs/priv/nanny-ops-recent-updates/101")
     for node, agent in agents.items():
         write(tmp_path / node / IDENTITY, json.dumps({"agent_id": agent}))
@@ -150,6 +152,15 @@ def test_the_record_of_recent_updates_stays_for_an_agent_without_a_token(site: S
     assert (site.tokens(), site.having("package")) == ([], ["pve2"])
     assert (site.home / "pve2" / SHARED / "101").exists()
     assert f"rm -rf /proc/self/cwd/{SHARED}" in said
+
+
+def test_a_node_with_the_id_of_another_node_revokes_nothing(site: Site) -> None:
+    write(site.home / "pve1" / IDENTITY, json.dumps({"agent_id": site.agents["pve2"]}))
+    assert "is on 'pve2', not on 'pve1'" in site.run("--limit", "pve1", code=2)
+    assert site.active() == site.having("package") == ["pve1", "pve2"]
+
+    site.run("--limit", "pve1", "-e", f"nanny_agent_id={site.agents['pve1']}")
+    assert site.active() == site.having("package") == ["pve2"]
 
 
 def test_check_mode_and_a_missing_password_change_nothing(site: Site) -> None:

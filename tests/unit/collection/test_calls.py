@@ -13,6 +13,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS, Call
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ReadinessRequest
 from nanny_ops.protocol.report import ReportItem
+from nanny_ops.protocol.rollout import PlannedTarget
 from tests.support import openapi_document
 from tests.support.tree import ROOT
 
@@ -74,7 +75,7 @@ def test_every_call_matches_the_openapi_document(document: dict[str, Any], name:
         taken = set(document["components"]["schemas"]["NewInvestigation"]["properties"]) - {"kind"}
     if name == "place order":  # its body depends on the kind, and the collection orders only readiness checks
         taken = {"kind", *(field.name for field in fields(ReadinessRequest))}
-    taken -= {"guest"}  # the modules look a guest up themselves, which also works with a control plane before 0.8.0
+    taken -= {"guest"}  # the modules look a guest up themselves, within their option cluster
     what_to_do = "add it to plugins/module_utils/calls.py and to the module, or to NOT_OFFERED with the reason"
     assert set(call.sends) == taken - NOT_OFFERED.get(name, set()), what_to_do
     answer = next(answer for status, answer in operation["responses"].items() if status.startswith("2"))
@@ -108,6 +109,7 @@ def test_fields_used_by_modules_are_declared_in_the_call_catalogue() -> None:
     # These are inside the result of an order, whose form the document leaves open.
     nested = {("release_upgrade.py", field.name) for record in (ReadinessReport, Check) for field in fields(record)}
     nested |= {("rollout.py", field.name) for field in fields(ReportItem)}  # inside the summary of a report
+    nested |= {("rollout.py", field.name) for field in fields(PlannedTarget)}  # inside the rings of a plan
     nested |= {("downgrade.py", field.name) for field in fields(RecentUpdate)}  # inside the list of a plan
     assert {use for use in looked - nested if use[1] not in known} == set()
 

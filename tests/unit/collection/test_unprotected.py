@@ -3,7 +3,6 @@
 from unittest.mock import Mock
 
 import pytest
-from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
 from ansible_collections.nanny.ops.plugins.modules import order, rollout
 
 from nanny_ops.protocol.logic.way_back import NO_PROTECTION
@@ -24,7 +23,8 @@ def test_an_order_warns_and_succeeds(cause: str) -> None:
 @pytest.mark.parametrize("count", [0, 2])
 def test_a_rollout_warns_and_succeeds(count: int) -> None:
     module, plane = Mock(params={"wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
-    plane.ask.return_value = {"state": "completed", "outcome": "ok", "request": {}, "unprotected": count}
+    report = {"title": "", "lead": "", "summary": [], "targets": [], "needs_attention": False}
+    plane.ask.side_effect = [{"state": "completed", "unprotected": count}, report]
     rollout._wait(module, plane, {"rollout": {"id": "r"}})
     said = [call.args[0] for call in module.warn.call_args_list]
     assert said == ["Targets that were patched without a snapshot or backup: 2."] * bool(count)
@@ -33,25 +33,12 @@ def test_a_rollout_warns_and_succeeds(count: int) -> None:
 
 @pytest.mark.parametrize(
     ("given", "warns"),
-    [({}, True), ({"protect": "none"}, True), ({"protect": "prefer-snapshot"}, False), ({"mode": "dry-run"}, False)],
+    [({}, False), ({"protect": "none"}, True), ({"protect": "prefer-snapshot"}, False), ({"mode": "dry-run"}, False)],
 )
-def test_order_and_rollout_warn_if_no_protection_is_asked_for(given: dict[str, str], warns: bool) -> None:
+def test_order_and_rollout_warn_if_the_protection_is_switched_off(given: dict[str, str], warns: bool) -> None:
     params = dict.fromkeys([*order.SPEC, *rollout.SPEC]) | {"mode": "apply"} | given
     module = Mock(params=params, check_mode=False)
     order._place_patch(module, Mock(), {"agent_id": "a1"})
     rollout._start(module, Mock(), None, rollout.request_of(params))
     said = [call.args[0].startswith(NO_PROTECTION) for call in module.warn.call_args_list]
     assert said == ([True, True] if warns else [])
-
-
-def test_order_and_rollout_warn_of_a_guest_that_is_left_broken() -> None:
-    module, plane = Mock(params={"output": False, "wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
-    ended = ENDED | {"condition": {"state": "needs_repair"}}
-    plane.every.side_effect = ControlPlaneError("The guests cannot be read.")
-    order._to_result(module, plane, ended, known=False)
-    plane.ask.return_value = {"state": "completed", "outcome": "ok", "request": {}, "to_repair": ["db1"]}
-    rollout._wait(module, plane, {"rollout": {"id": "r"}})
-    of_order, of_rollout = (call.args[0] for call in module.warn.call_args_list)
-    assert "lxc:102 needs repair" in of_order
-    assert "need repair: db1" in of_rollout
-    module.fail_json.assert_not_called()

@@ -63,7 +63,7 @@
               - site_hosts != [] or ansible_inventory_sources | list == ['/etc/ansible/hosts']
             fail_msg: >-
               This playbook ignores the hosts of your inventory. Give -e night_guests=web1,db1, or -e 'night_guests=*'
-              for all guests. For the guests of the inventory, run nanny.ops.patch -e careful=true.
+              for all guests. For the guests of the inventory, run nanny.ops.patch.
             quiet: true
           vars:
             site_hosts: >-
@@ -109,7 +109,6 @@
         - name: Patch, and repeat the health check 15 minutes later
           nanny.ops.rollout:
             careful: true
-            wait_timeout: 28800 # the run has four hours, and then still finishes its rollbacks and its recheck
           register: rollout_run
 
         - name: Show the report

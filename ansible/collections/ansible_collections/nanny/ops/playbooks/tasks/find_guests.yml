@@ -1,5 +1,5 @@
 ---
-# The first part of patch.yml for careful=true: ends the play for each host that is not a guest of the control plane.
+# The first part of patch.yml: ends the play for each host that is not a guest of the control plane.
 - name: Choose the control plane of the inventory nanny.ops.fleet, if there is one  # noqa: run-once[task]
   ansible.builtin.set_fact:
     patch_plane: >-
@@ -25,8 +25,9 @@
   ansible.builtin.assert:
     that: patch_matches.values() | selectattr('guest') | length > 0
     fail_msg: >-
-      Nothing was patched. careful=true patches only guests, and every host was skipped for the reason above.
+      Nothing was patched. This playbook patches only guests, and every host was skipped for the reason above.
       'nanny-ops guest list' and the inventory nanny.ops.fleet show the guests that the control plane knows.
+      Patch nodes with 'nanny-ops node patch', and other hosts with the role nanny.ops.patch.
     quiet: true
   run_once: true
 

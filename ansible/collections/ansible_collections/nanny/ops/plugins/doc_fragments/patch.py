@@ -53,9 +53,9 @@ options:
   protect:
     description:
       - The snapshot or backup that a guest gets before the patch. Without a snapshot, there is no automatic rollback.
-      - V(none) takes no snapshot and no backup. This is the default, unless a rollout or schedule uses C(careful).
-      - V(prefer-snapshot) takes a snapshot if possible, or else creates a backup on O(backup_storage). If neither is
-        possible, the guest is patched anyway, with a warning.
+      - V(none) takes no snapshot and no backup.
+      - V(prefer-snapshot), the default, takes a snapshot if possible, or else creates a backup on O(backup_storage). If
+        neither is possible, the guest gets only its distribution's own updates, with a warning.
       - V(require-snapshot) does not patch the guest if no snapshot can be taken.
       - V(require-backup) does not patch the guest without a recent backup.
     type: str
@@ -65,17 +65,16 @@ options:
     type: int
   backup_storage:
     description: Storage for a new backup, which is created if no backup is recent enough, or if V(prefer-snapshot)
-      cannot take a snapshot.
+      cannot take a snapshot. By default, the control plane chooses one for each guest.
     type: str
   keep_backups:
     description:
       - Keep the backup that the patch creates permanently. By default, the backup expires like a snapshot.
-      - If this option is omitted, an existing schedule keeps its value.
     type: bool
     version_added: 0.4.0
   rollback:
     description:
-      - Whether to roll a guest back to its snapshot if the health check fails after the patch.
+      - Whether to roll a guest back to its snapshot if the health check fails after the patch. The default is V(auto).
       - A rollback discards all changes in the guest since the snapshot.
     type: str
     choices: [auto, never]
@@ -95,7 +94,8 @@ options:
       - The node's policy must allow rehearsals. Hosts and virtual machines are refused.
     type: bool
   restart_services:
-    description: Restart the services that still use replaced files, before the post hooks and the probes.
+    description: Restart the services that still use replaced files, before the post hooks and the probes. Enabled by
+      default.
     type: bool
   restart_except:
     description: Services that are not restarted, by name or by a pattern such as V(postgresql*).
@@ -115,7 +115,7 @@ options:
     version_added: 0.5.0
   undo_losses:
     description: Also roll back if a service still runs but no longer works, for example if a web page is missing. The
-      service is restarted first.
+      service is restarted first. Enabled by default for a guest.
     type: bool
     version_added: 0.6.0
   save_packages:
@@ -127,20 +127,20 @@ options:
   auto_downgrade:
     description:
       - If the patch breaks a guest that cannot be rolled back, downgrade the update that is the likely cause.
-      - Enabled by default in a new rollout or schedule with C(careful).
+      - Enabled by default for a guest.
     type: bool
     version_added: 0.7.0
   replace_packages:
     description:
       - With apt, also install a new release of a program that replaces packages, for example renamed ones. The packages
         of such a release are installed together or skipped together.
-      - Enabled by default in a new rollout or schedule with C(careful).
+      - Enabled by default for a guest.
     type: bool
     version_added: 0.7.0
   portainer_stacks:
     description:
       - With O(update_images), also update the stacks of Portainer.
-      - Enabled by default in a new rollout or schedule with C(careful).
+      - Enabled by default for a guest.
     type: bool
     version_added: 0.7.0
   run_updaters:
@@ -185,7 +185,9 @@ options:
     PROBES = r"""
 options:
   probes:
-    description: Health checks of the target after the patch. Each probe uses only the fields of its kind.
+    description:
+      - Health checks of the target after the patch. Each probe uses only the fields of its kind.
+      - The probe V(services) runs by default, also in addition to those that you list. V([]) switches it off.
     type: list
     elements: dict
     suboptions:

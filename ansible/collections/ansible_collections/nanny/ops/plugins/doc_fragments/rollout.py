@@ -91,7 +91,8 @@ options:
     description: Time limit of a reboot in seconds.
     type: int
   rings:
-    description: The stages of the rollout, in order. Targets that match no ring are patched last.
+    description: The stages of the rollout, in order. Targets that match no ring are patched last. By default, one
+      canary is patched first.
     type: list
     elements: dict
     suboptions:
@@ -123,8 +124,7 @@ options:
         description:
           - Increase the concurrency by one after each successful target, up to the limits for node, storage and
             cluster.
-          - In a new rollout or schedule with C(careful), this is the default of each ring without
-            O(rings[].concurrency).
+          - With C(careful), this is the default of each ring without O(rings[].concurrency).
         type: bool
         version_added: 0.7.0
       bake_seconds:
@@ -149,7 +149,7 @@ options:
     description: The number of users who must approve the plan, at most 2.
     type: int
   versions:
-    description: With V(tested), later rings install the same versions as the first ring.
+    description: With V(tested), the default, later rings install the same versions as the first ring.
     type: str
     choices: [newest, tested]
   if_gone:
@@ -161,8 +161,8 @@ options:
     type: str
     choices: [skip, halt, install]
   after_failure:
-    description: With V(continue), targets that need repair are skipped. If failures halted a rollout, the next run of
-      the schedule replaces that rollout.
+    description: With V(continue), the default, targets that need repair are skipped. If failures halted a rollout, the
+      next run of the schedule replaces that rollout.
     type: str
     choices: [wait, continue]
   max_rollbacks:
@@ -179,15 +179,8 @@ options:
   recheck_minutes:
     description:
       - Repeat the health check V(services) on each changed target this many minutes after the last ring.
-      - V(0) disables this second health check.
+      - The default is 15. V(0) disables this second health check.
     type: int
-  halt_on:
-    description:
-      - Which targets count as failed.
-      - With V(outcome), only the targets whose patch failed.
-      - With V(verdict), also the targets whose health is degraded or unknown after a successful patch.
-    type: str
-    choices: [outcome, verdict]
   approval_hours:
     description: Hours until a request for approval expires.
     type: int

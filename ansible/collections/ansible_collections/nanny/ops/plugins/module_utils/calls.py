@@ -49,7 +49,6 @@ ROLLOUT_TERMS = (
     "after_failure",
     "recheck_minutes",
     "max_rollbacks",
-    "halt_on",
 )
 SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_TERMS)
 #: The own window of a schedule, and all that is sent for a schedule.
@@ -240,12 +239,13 @@ CALLS = {
             "lost",
             "to_repair",
             "verdict_counts",
+            "needs_attention",
         ),
     ),
     "report": _get("/api/reports/{report_id}", reads=("title", "lead", "summary", "targets", "needs_attention")),
     "rollout plan": _get("/api/rollouts/{rollout_id}/plan"),
     "rollout targets": _list("/api/rollouts/{rollout_id}/targets", "records"),
-    "plan rollout": _post("/api/rollouts/plan", *ROLLOUT, reads=("hash",)),
+    "plan rollout": _post("/api/rollouts/plan", *ROLLOUT, reads=("hash", "rings")),
     "start rollout": _post("/api/rollouts", *ROLLOUT),
     "approve rollout": _post("/api/rollouts/{rollout_id}/approve", "plan_hash"),
     "pause rollout": _post("/api/rollouts/{rollout_id}/pause"),

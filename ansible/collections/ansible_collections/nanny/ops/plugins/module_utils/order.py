@@ -17,7 +17,9 @@ EXCLUSIVE = [("guest", "agent_id", "hostname"), ("guest", "vmid")]
 
 
 def agent_of(plane, agent_id, hostname):
-    """Return an agent by ID or host name. Raises ControlPlaneError unless exactly one matches."""
+    """Return an agent by ID, host name or both. Raises ControlPlaneError unless exactly one matches."""
+    if agent_id and hostname:
+        return claimed_agent(plane, agent_id, hostname)
     if agent_id:
         return plane.ask("agent", agent_id=agent_id)
     known = plane.every("agents", hostname=hostname)
@@ -28,6 +30,30 @@ def agent_of(plane, agent_id, hostname):
         ids = ", ".join(sorted(agent["agent_id"] for agent in trusted))
         raise ControlPlaneError("Several agents are on hosts named '%s'; choose one by its ID: %s." % (hostname, ids))
     return trusted[0]
+
+
+def claimed_agent(plane, agent_id, host):
+    """Return the agent whose ID a host has reported as its own. Raises ControlPlaneError if it may be another's.
+
+    The host cannot change the names of other agents, so the ID is accepted only if no other agent has the host's name.
+    """
+    agent = plane.ask("agent", agent_id=agent_id)
+    advice = "Check the ID with 'nanny-ops agent list', and set it as the host's nanny_agent_id in the inventory."
+    if not _is_named(agent, host):
+        raise ControlPlaneError(
+            "The agent %s is on '%s', not on '%s'. %s" % (agent_id, agent["hostname"], host, advice)
+        )
+    if agent["status"] != "revoked":
+        named = [row for row in plane.every("agents") if row["status"] != "revoked" and _is_named(row, host)]
+        if len(named) > 1:
+            raise ControlPlaneError("Several agents are on hosts named '%s'. %s" % (host, advice))
+    return agent
+
+
+def _is_named(agent, host):
+    """Return whether an agent has a host name; a name without a domain matches that name in any domain."""
+    one, other = agent["hostname"].lower(), host.lower()
+    return one == other or one == other.partition(".")[0] or other == one.partition(".")[0]
 
 
 def target_of(plane, options):

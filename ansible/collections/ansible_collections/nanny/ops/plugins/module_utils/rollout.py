@@ -41,7 +41,6 @@ ROLLOUT_SPEC = {
     "after_failure": {"type": "str", "choices": ["wait", "continue"]},
     "recheck_minutes": NUMBER,
     "max_rollbacks": NUMBER,
-    "halt_on": {"type": "str", "choices": ["outcome", "verdict"]},
 }
 
 

@@ -75,6 +75,6 @@ TERMS = {
 
 
 def warn_if_unprotected(module, terms):
-    """Warn if a patch installs updates and asks for neither a snapshot nor a backup."""
-    if terms.get("mode") == "apply" and terms.get("protect", "none") == "none":
-        module.warn(NO_PROTECTION + " For a guest, set 'protect' and the probe 'services'.")
+    """Warn if a patch installs updates with the snapshot and the backup switched off."""
+    if terms.get("mode") == "apply" and terms.get("protect") == "none":
+        module.warn(NO_PROTECTION + " For a guest, set 'protect: prefer-snapshot'.")

@@ -24,7 +24,10 @@ options:
     description: ID of the agent. Either O(agent_id) or O(hostname) is required.
     type: str
   hostname:
-    description: Host name of the agent. It must match only one agent that is not revoked.
+    description:
+      - Host name of the agent. It must match only one agent that is not revoked.
+      - With O(agent_id), the module fails unless that agent is the only one with this name. A name without a domain
+        then matches in any domain.
     type: str
   state:
     description:
@@ -148,8 +151,7 @@ def _move(module, plane, agent):
 
 def main():
     """Run as a module."""
-    exclusive = [("agent_id", "hostname")]
-    run(work, SPEC, required_one_of=exclusive, mutually_exclusive=exclusive, required_if=[("state", "moved", ["team"])])
+    run(work, SPEC, required_one_of=[("agent_id", "hostname")], required_if=[("state", "moved", ["team"])])
 
 
 if __name__ == "__main__":

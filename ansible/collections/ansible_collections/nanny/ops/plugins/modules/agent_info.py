@@ -22,7 +22,10 @@ options:
     description: Only this agent.
     type: str
   hostname:
-    description: Only agents with this host name.
+    description:
+      - Only agents with this host name.
+      - With O(agent_id), the module fails unless that agent is the only one with this name. A name without a domain
+        then matches in any domain.
     type: str
 """
 
@@ -90,6 +93,7 @@ agents:
 """
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
+from ansible_collections.nanny.ops.plugins.module_utils.order import agent_of
 
 SPEC = {"agent_id": {"type": "str"}, "hostname": {"type": "str"}}
 
@@ -98,13 +102,13 @@ def work(module, plane):
     """Return the agents that match."""
     options = module.params
     if options["agent_id"]:
-        return {"changed": False, "agents": [plane.ask("agent", agent_id=options["agent_id"])]}
+        return {"changed": False, "agents": [agent_of(plane, options["agent_id"], options["hostname"])]}
     return {"changed": False, "agents": plane.every("agents", hostname=options["hostname"] or None)}
 
 
 def main():
     """Run as a module."""
-    run(work, SPEC, mutually_exclusive=[("agent_id", "hostname")])
+    run(work, SPEC)
 
 
 if __name__ == "__main__":

@@ -13,12 +13,13 @@ version_added: 0.1.0
 description:
   - Starts a patch or a reboot on one host or guest through the agent of its node, and waits for the result. This is
     called a nanny-ops task, or C(order) in the names of options and return values.
-  - By default, a patch takes no snapshot and runs no health check. For a guest, set O(protect) and the probe
-    V(services) to get both, with automatic rollback.
-  - To also get a canary, the search for a faulty update and a report, use M(nanny.ops.rollout) with C(careful=true).
+  - A guest gets a snapshot or backup, service restarts and a health check, and is restored if the check fails. To
+    switch off a safeguard, set its option, such as O(protect=none). A patch never reboots its target.
+  - To also get a canary, the search for a faulty update and a report, use M(nanny.ops.rollout).
   - The module reports a change if packages were changed, or if the agent confirmed the reboot.
   - In check mode, a patch is a dry run that reports the packages that would change, and a reboot is not started.
-  - The module fails unless the result is V(ok) or V(nothing_to_do).
+  - The module fails unless the result is V(ok) or V(nothing_to_do). A patch also fails if its target is degraded or
+    needs repair, or if its health is unknown.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -107,14 +108,12 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: Patch every container of the play, with a snapshot for rollback
+- name: Install the security updates of every container of the play, and also check its web server
   nanny.ops.order:
     agent_id: "{{ nanny.agent_id }}"
     vmid: "{{ nanny.vmid }}"
     security_only: true
-    protect: require-snapshot
     probes:
-      - kind: services
       - kind: http
         port: 80
         status: 200
@@ -245,6 +244,7 @@ SPEC = {
     "force": {"type": "bool"},
 }
 SPEC.update(TERMS)
+BAD_LEVELS = ("degraded", "unknown", "failed")
 
 
 def work(module, plane):
@@ -311,14 +311,24 @@ def _to_result(module, plane, order, known):
     for change in (order.get("report") or {}).get("service_changes") or ():
         if change.get("lost"):
             module.warn("Failure after the patch: %s." % change.get("text"))
-    if (order.get("condition") or {}).get("state") == "needs_repair":
-        module.warn("The target %s needs repair; run 'nanny-ops status'." % name)
-    verdict = order.get("verdict") or {}
-    if order["outcome"] in GOOD and verdict.get("level") == "unknown":
-        module.warn("The health of the target is unknown. %s" % order["verdict"]["reasons"][0]["detail"])
+    trouble = _trouble(name, order)
+    if trouble and order.get("mode") == "apply":
+        module.fail_json(**dict(result, changed=done and not known, msg="%s\n%s" % (result["msg"], trouble)))
+    elif trouble:
+        module.warn(trouble)
     if order["outcome"] not in GOOD:
         module.fail_json(**dict(result, changed=done and not known))
     return result
+
+
+def _trouble(name, order):
+    """Return why the target needs attention, even if the task itself succeeded; else an empty string."""
+    verdict = order.get("verdict") or {}
+    if (order.get("condition") or {}).get("state", "works") != "works":
+        return "The target %s needs attention; run 'nanny-ops status'." % name
+    if order["outcome"] in GOOD and verdict.get("level") in BAD_LEVELS:
+        return "The health result of %s is '%s'; run 'nanny-ops task show %s'." % (name, verdict["level"], order["id"])
+    return ""
 
 
 def _output(module, plane, order_id):

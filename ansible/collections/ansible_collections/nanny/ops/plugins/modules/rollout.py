@@ -12,10 +12,11 @@ short_description: Plan, start and control rollouts
 version_added: 0.2.0
 description:
   - A rollout patches many hosts and guests in stages, called rings, and halts when a ring fails.
-  - By default, a rollout takes no snapshot, runs no health check and reboots nothing. O(careful=true) enables these
-    safeguards.
-  - A rollout with a given O(name) is started only once. To patch in every run of a play, set O(careful=true) and omit
-    O(name).
+  - Each guest gets a snapshot or backup, service restarts and a health check, and is restored if the check fails. One
+    canary is patched first, and the other guests get the same versions. The health check is repeated 15 minutes after
+    the last ring. To switch off a safeguard, set its option, such as O(protect=none).
+  - Nothing is rebooted unless you set O(reboot) or O(careful=true).
+  - The module waits for the end of the rollout, and fails if the report needs attention.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -27,19 +28,16 @@ extends_documentation_fragment:
 options:
   careful:
     description:
-      - Enable the following safeguards. An option that you set explicitly takes precedence.
-      - Each guest gets a snapshot, or a backup if no snapshot is possible. One canary is patched first, and the other
-        guests get the same versions.
-      - After the patch, services that use replaced files are restarted, the guest is rebooted if required, and the
-        health check V(services) runs. The health check is repeated 15 minutes after the last ring.
-      - A guest that fails the health check is rolled back. The faulty update is then found by bisection and held, and
-        the other updates are installed.
-      - Unless O(window) or O(approvers) is set, the module waits for the end of the rollout, regardless of O(wait). The
-        module then fails if the report needs attention.
+      - Reboot the guests if required, unless O(reboot) is set.
+      - The rollout ends after a failed ring, instead of halting until it is resumed. Without O(window) or O(until), it
+        has four hours.
+      - The safeguards do not depend on this option.
     type: bool
     version_added: 0.7.0
   name:
-    description: The name of the rollout. If several rollouts have this name, the newest is used.
+    description:
+      - The name of the rollout. If several rollouts have this name, the newest is used.
+      - Without a name, every run of the task starts a rollout.
     type: str
   rollout_id:
     description: An existing rollout, instead of O(name).
@@ -47,8 +45,8 @@ options:
   state:
     description:
       - V(planned) only returns the plan.
-      - V(started) starts the rollout unless it already exists. The module fails if the rollout exists with other
-        options.
+      - V(started) starts the rollout, unless one with this O(name) is open. The module fails if that rollout has other
+        options. If it has ended, a new one starts only if updates are pending or its report needs attention.
       - V(approved) approves the plan with O(plan_hash).
       - V(paused) pauses the rollout, and V(aborted) ends it permanently. Running patches finish.
       - V(resumed) continues a paused or halted rollout and accepts its failures.
@@ -66,36 +64,36 @@ options:
     description: Start or approve only the plan with this hash.
     type: str
   wait:
-    description: Wait until the rollout ends, halts or is paused. The module fails unless the rollout succeeded or
-      reached the requested O(state).
+    description:
+      - Wait until the rollout ends, halts or is paused. The module then fails if the rollout needs attention, unless
+        O(state) is V(paused) or V(aborted).
+      - By default, the module waits, unless the rollout has a O(window) or still needs an approval.
     type: bool
-    default: false
   wait_timeout:
     description: Seconds to wait. After this time, the module fails, and the rollout continues.
     type: int
-    default: 14400
+    default: 28800
 """
 
 EXAMPLES = r"""
 ---
-- name: Patch all guests with snapshot and rollback, and fail if a guest needs attention
+- name: Patch all guests, reboot them if required, and fail if a guest needs attention
   nanny.ops.rollout:
     all: true
     careful: true
 
-- name: Patch the web servers once this month, a tenth of them first
+- name: Patch the web servers if updates are pending, a tenth of them first, without a reboot
   nanny.ops.rollout:
-    name: "web-{{ now(fmt='%Y-%m') }}"
+    name: web
     select:
       tags: [web]
-    careful: true
     rings:
       - percent: 10
         bake_seconds: 600
 
 - name: Stop a rollout
   nanny.ops.rollout:
-    name: web-2027-01
+    name: web
     state: aborted
 """
 
@@ -106,17 +104,17 @@ rollout:
     rollout.
   type: dict
   returned: success
-  sample: {"name": "web-2027-01", "state": "completed", "outcome": "ok"}
+  sample: {"name": "web", "state": "completed", "outcome": "ok"}
 report:
   description:
     - The C(title), C(lead), C(summary) and C(needs_attention) of the report. RV(ignore:msg) has the report as lines of
       text.
-    - C(summary) is a list of sections with C(items). From control plane version 0.9.0, an item about a guest or host
-      has a C(record), as in RV(nanny.ops.order#module:record).
+    - C(summary) is a list of sections with C(items). An item about a guest or host has a C(record), as in
+      RV(nanny.ops.order#module:record).
   type: dict
-  returned: after waiting for a rollout with O(careful=true)
+  returned: after waiting, unless O(state) is V(paused) or V(aborted)
   version_added: 0.7.0
-  sample: {"title": "web-2027-01: 2 patched", "needs_attention": false}
+  sample: {"title": "web: 2 patched", "needs_attention": false}
 plan:
   description: The plan with its C(hash) and the targets of its C(rings).
   type: dict
@@ -148,8 +146,8 @@ SPEC = {
     "window": {"type": "str"},
     "until": {"type": "str"},
     "plan_hash": {"type": "str"},
-    "wait": {"type": "bool", "default": False},
-    "wait_timeout": {"type": "int", "default": 14400},
+    "wait": {"type": "bool"},
+    "wait_timeout": {"type": "int", "default": 28800},
 }
 ACTIVE = ("waiting", "running", "baking")
 #: For each wanted state the call, and the states in which it has something to do.
@@ -160,62 +158,85 @@ ACTIONS = {
     "retried": ("retry rollout", ("halted",)),
     "aborted": ("abort rollout", ("awaiting_approval", "paused", "halted", *ACTIVE)),
 }
-SETTLED = ("paused", "halted", "completed", "aborted", "expired")
+ENDED = ("completed", "aborted", "expired")
+SETTLED = ("paused", "halted", *ENDED)
 
 
 def work(module, plane):
     """Bring the rollout into the wanted state."""
     options = module.params
     body = request_of(options, "name", "window", "until", "plan_hash")
-    if options["careful"]:  # a control plane before 0.7.0 would refuse false too
+    if options["careful"]:
         body["careful"] = True
-    _check_name(options)
     if options["state"] == "planned":
         return outcome({}, {}, rollout=None, plan=plane.ask("plan rollout", body=body, repeat=True))
     if options["rollout_id"]:
         rollout = plane.ask("rollout", rollout_id=options["rollout_id"])
     elif options["name"] is not None:
         rollout = find(plane, "rollouts", options["name"], options["team"])
-    else:
+    elif options["state"] == "started":
         rollout = None
+    else:
+        raise ControlPlaneError("Give 'name' or 'rollout_id' for 'state: %s'." % options["state"])
     result = _start(module, plane, rollout, body) if options["state"] == "started" else _act(module, plane, rollout)
-    starts_now = not (options["window"] or options["approvers"])
-    waits = options["wait"] or (options["careful"] and starts_now)
-    if waits and result["rollout"] and not module.check_mode:
+    if result["rollout"] and not module.check_mode and _waits(options, result["rollout"]):
         _wait(module, plane, result)
     return result
 
 
-def _check_name(options):
-    if options["name"] is not None or (options["careful"] and options["state"] in ("planned", "started")):
-        return
-    if options["state"] == "planned" or not options["rollout_id"]:
-        raise ControlPlaneError("Give 'name'; it is optional only for a new rollout with 'careful: true'.")
+def _waits(options, rollout):
+    """Return whether to wait. An approval or a window may take days, and a later task may give the approval."""
+    if options["wait"] is not None:
+        return options["wait"]
+    return rollout["state"] in SETTLED or not (rollout["state"] == "awaiting_approval" or rollout["request"]["window"])
 
 
 def _start(module, plane, rollout, body):
-    if rollout:
-        compared = () if module.params["rollout_id"] else sorted(set(body) - {"team_id", "plan_hash", "until"})
-        stored = _as_requested(rollout["request"], body)
-        other = [name for name in compared if not covers(stored.get(name), body[name])]
-        if other:
-            message = "The rollout %s has the same name but a different %s; use a new name."
-            raise ControlPlaneError(message % (rollout["id"], other[0]))
+    if rollout and module.params["rollout_id"]:
         return outcome({}, {}, rollout=rollout)
-    if "protect" in body["policy"] or not body.get("careful"):
-        warn_if_unprotected(module, body["policy"])
+    if rollout and rollout["state"] not in ENDED:
+        _check_same(rollout, body)
+        return outcome({}, {}, rollout=rollout)
+    if rollout and not _is_due_again(plane, rollout, body):
+        return outcome({}, {}, rollout=rollout)
+    warn_if_unprotected(module, body["policy"])
     if module.check_mode:
         return outcome({}, body, rollout=None, plan=plane.ask("plan rollout", body=body, repeat=True))
     return outcome({}, body, rollout=plane.ask("start rollout", body=body, key=str(uuid.uuid4())))
 
 
+def _check_same(rollout, body):
+    stored = _as_requested(rollout["request"], body)
+    for name in sorted(set(body) - {"team_id", "plan_hash", "until"}):
+        if not covers(stored.get(name), body[name]):
+            message = "The rollout %s has the same name but a different %s; use a new name, or abort that rollout."
+            raise ControlPlaneError(message % (rollout["id"], name))
+
+
 def _as_requested(stored, body):
-    """Return a stored request without the probe that ``careful`` has added after those of the task."""
+    """Return a stored request without the health check that the control plane has added to the task's probes."""
     own = len(body["policy"].get("probes", ()))
     probes = stored["policy"]["probes"]
-    if stored.get("careful") and own and [probe["kind"] for probe in probes[own:]] == ["services"]:
+    if own and [probe["kind"] for probe in probes[own:]] == ["services"]:
         return dict(stored, policy=dict(stored["policy"], probes=probes[:own]))
     return stored
+
+
+def _is_due_again(plane, ended, body):
+    """Return whether an ended rollout has failed, or a new one may install something; unknown updates count."""
+    if plane.ask("rollout", rollout_id=ended["id"])["needs_attention"]:
+        return True
+    try:
+        plan = plane.ask("plan rollout", body=body, repeat=True)
+    except ControlPlaneError as error:
+        # A selection by updates or CVEs is empty once they are installed.
+        is_by_updates = body.get("select", {}).get("updates") or body["policy"].get("cves")
+        details = error.details or {}
+        if is_by_updates and details.get("field") == "select" and not details.keys() & {"left_out", "warnings"}:
+            return False
+        raise
+    targets = [target for ring in plan["rings"] for target in ring["targets"]]
+    return any(target["packages"] != [] or target["images"] or target["applications"] for target in targets)
 
 
 def _act(module, plane, rollout):
@@ -257,22 +278,20 @@ def _wait(module, plane, result):
         module.fail_json(msg="%s is still %s at the end of 'wait_timeout'." % (key, rollout["state"]), **result)
     if options["state"] in ("paused", "aborted"):
         return
-    if rollout["request"].get("careful"):
-        _judge_by_report(module, plane.ask("report", report_id=key), result)
-    elif rollout["outcome"] not in ("ok", "nothing_to_do"):
-        module.fail_json(
-            msg="%s is %s. %s" % (key, rollout["outcome"] or rollout["state"], rollout["reason"]), **result
-        )
+    _judge(module, plane.ask("report", report_id=key), result)
 
 
-def _judge_by_report(module, report, result):
-    """Add the report to the result, and fail if the report needs attention."""
+def _judge(module, report, result):
+    """Add the report to the result, and fail if the report needs attention or the rollout waits for a person."""
     result["report"] = {name: report[name] for name in ("title", "lead", "summary", "needs_attention")}
     verdicts = [target["verdict"] for target in report["targets"] if target["verdict"]]
     if module.params["state"] == "started" and all(verdict["changed"] is False for verdict in verdicts):
         result.update(outcome({}, {}))
     result["msg"] = "\n".join(report_lines(report))
-    if report["needs_attention"]:
+    rollout = result["rollout"]
+    if rollout["state"] not in ENDED:
+        result["msg"] += "\n%s is %s. %s" % (rollout["id"], rollout["state"], rollout["reason"])
+    if report["needs_attention"] or rollout["state"] not in ENDED:
         module.fail_json(**result)
 
 
@@ -281,7 +300,6 @@ def main():
     run(
         work,
         SPEC,
-        required_one_of=[("name", "rollout_id", "careful")],
         mutually_exclusive=[("name", "rollout_id"), ("window", "until")],
         required_if=[("state", "approved", ("plan_hash",))],
     )

@@ -13,9 +13,10 @@ version_added: 0.2.0
 description:
   - A schedule starts a rollout or a node maintenance each time its maintenance window opens. If the window is already
     open, the first run starts at once.
-  - With O(time), the safeguards of O(careful) are enabled by default. With O(window), the schedule takes no snapshot
-    unless you set O(careful=true) or O(protect).
-  - The options describe the whole schedule. An omitted option is reset to its default, except O(paused).
+  - Each guest gets a snapshot or backup, service restarts and a health check, and is restored if the check fails. One
+    canary is patched first. To switch off a safeguard, set its option, such as O(protect=none).
+  - An omitted option has its default in a new schedule, and keeps its value in an existing one. To reset an option, set
+    it to its default value.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -57,15 +58,8 @@ options:
     version_added: 0.3.0
   careful:
     description:
-      - Enable the following safeguards, and select all guests unless O(select) is set. An option that you set
-        explicitly takes precedence. Defaults to V(true) with O(time).
-      - Each guest gets a snapshot, or a backup if no snapshot is possible. One canary is patched first, and the other
-        guests get the same versions.
-      - After the patch, services that use replaced files are restarted, the guest is rebooted if required, and the
-        health check V(services) runs. The health check is repeated 15 minutes after the last ring.
-      - A guest that fails the health check is rolled back. The faulty update is then found by bisection and held, and
-        the other updates are installed.
-      - A schedule with O(offline) or O(maintenance) has no canary, no bisection and no second health check.
+      - Reboot the guests if required, unless O(reboot) is set, and select all guests unless O(select) is set.
+      - Defaults to V(true) with O(time). The safeguards do not depend on this option.
     type: bool
     version_added: 0.3.0
   paused:
@@ -96,7 +90,7 @@ options:
         description:
           - Remove the snapshot of an earlier patch before it expires, if the snapshot prevents the migration of a
             healthy guest.
-          - Enabled by default in a new schedule with O(careful). If omitted, an existing schedule keeps its value.
+          - Enabled by default.
         type: bool
         version_added: 0.7.0
       allow_downtime:
@@ -114,7 +108,7 @@ options:
         description:
           - Boot a new kernel once on trial. If the trial fails, the node returns to the old kernel, and the maintenance
             halts.
-          - Disabled by default, also with O(careful).
+          - Disabled by default.
         type: bool
         version_added: 0.9.0
       wait_seconds:
@@ -139,7 +133,7 @@ EXAMPLES = r"""
     select:
       tags: [web]
     security_only: true
-    careful: true
+    reboot: if-required
     rings:
       - tags: [canary]
         bake_seconds: 1800

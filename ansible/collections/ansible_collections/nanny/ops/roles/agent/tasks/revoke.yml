@@ -1,11 +1,12 @@
 ---
-# The inventory takes precedence over the machine, which could report another agent's identity.
+# A machine could report another agent's ID, so an ID that is not from the inventory must match the host's name.
 - name: Revoke the identity
   nanny.ops.agent:
     url: "{{ agent_operator_url }}"
     token: "{{ agent_operator_token }}"
     ca_file: "{{ agent_operator_ca_file or omit }}"
     agent_id: "{{ agent_to_revoke }}"
+    hostname: "{{ omit if nanny_agent_id is defined or nanny is defined else inventory_hostname }}"
     state: revoked
   delegate_to: localhost
   vars:

@@ -1,14 +1,15 @@
 ---
-# The part of patch.yml for careful=true. A rollout has one set of options, so guests whose variables differ, as by
-# a hold in host_vars, get rollouts of their own, one after the other. The recap counts a rollout for the first guest.
+# The part of patch.yml that installs. A rollout has one set of options, so guests whose variables differ, as by a hold
+# in host_vars, get rollouts of their own, one after the other. The recap counts a rollout for the first guest.
 - name: Collect the options of each guest
   ansible.builtin.set_fact:
     patch_guest_id: "{{ patch_target.guest_id }}"
     patch_terms:
-      mode: "{{ patch_mode | default('apply') }}"
+      mode: "{{ patch_mode | default(omit) }}"
+      reboot: "{{ omit if careful | default(false) | bool else 'never' }}"
       security_only: "{{ patch_security_only | default(omit) }}"
       only: "{{ patch_only | default(omit) }}"
-      exclude: "{{ patch_left }}"
+      exclude: "{{ patch_left | default(omit, true) }}"
       script_args: "{{ patch_script_args | default(omit) }}"
       dist_upgrade: "{{ patch_dist_upgrade | default(omit) }}"
       autoremove: "{{ patch_autoremove | default(omit) }}"
@@ -18,6 +19,10 @@
       timeout_seconds: "{{ patch_timeout_seconds | default(omit) }}"
       protect: "{{ patch_protect | default(omit) }}"
       rollback: "{{ patch_rollback | default(omit) }}"
+      probes: "{{ patch_probes | default(omit) }}"
+      restart_services: "{{ patch_restart_services | default(omit) }}"
+      save_packages: "{{ patch_save_packages | default(omit) }}"
+      recheck_minutes: "{{ patch_recheck_minutes | default(omit) }}"
       run_updaters: "{{ patch_run_updaters | default(omit) }}"
 
 - name: Patch the guests in a rollout with snapshot and rollback  # noqa: run-once[task]
@@ -25,7 +30,7 @@
     url: "{{ patch_plane.url | default(omit) }}"
     ca_file: "{{ patch_plane.ca_file | default(omit, true) }}"
     validate_certs: "{{ patch_plane.validate_certs | default(omit) }}"
-    careful: true
+    careful: true # nobody is there to resume a halted rollout
     select:
       guest_ids: "{{ patch_guests | selectattr('patch_terms', '==', item) | map(attribute='patch_guest_id') }}"
   module_defaults:
@@ -43,25 +48,22 @@
     ansible_shell_type: sh
     patch_guests: "{{ query('nanny.ops.host_variables', *ansible_play_batch) | selectattr('patch_terms', 'defined') }}"
   register: patch_rollout
-  # A rollout without a guest to patch is refused, but these guests need no attention.
+  # A rollout without a guest to patch is refused. The last task judges these, since another rollout may have run.
   failed_when:
     - patch_rollout is failed
     - patch_rollout.details.left_out.why | default("") not in ["excluded", "stopped", "template"]
-  when: not ansible_check_mode
 
 - name: Show the report  # noqa: run-once[task]
   ansible.builtin.debug:
     msg: "{{ patch_rollout.results | map(attribute='msg') | map('split', '\n') | flatten }}"
   run_once: true
-  when: not ansible_check_mode
 
-# This comes last, so that one wrong entry in the inventory does not keep updates from the other guests.
-- name: Check that all guests were identified  # noqa: run-once[task]
+- name: Check that a guest could be patched  # noqa: run-once[task]
   ansible.builtin.assert:
-    that: patch_unidentified == []
-    fail_msg: "{{ ['These hosts were not patched.'] + patch_unidentified | map('join', ': ') }}"
+    that: >-
+      patch_rollout.results | selectattr('rollout', 'defined') | length > 0
+      or patch_rollout.results | map(attribute='details.left_out.why') | reject('==', 'template') | unique
+      == ['excluded']
+    fail_msg: Nothing was patched, for the reason above. Start the guests, or exclude them.
     quiet: true
-  vars:
-    patch_unidentified: >-
-      {{ patch_matches.values() | selectattr('needs_attention') | items2dict('host', 'reason') | dictsort }}
   run_once: true
