@@ -22,7 +22,6 @@ UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 SECRETS = [re.compile(pattern, re.IGNORECASE if folded else 0) for pattern, folded in DATA["secrets"]]
 #: Report fields that only an agent fills.
 AGENT_FIELDS = {
-    "pinned_holds": [],
     "restarted": [],
     "boot_services": [],
     "abilities": {},
@@ -39,6 +38,7 @@ AGENT_FIELDS = {
     "intake": None,
     "watch": None,
     "pins": None,
+    "pinned_holds": {},
     "unreadable": None,
     "appliance": "",
     "pending_changes": [],
