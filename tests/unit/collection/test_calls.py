@@ -20,7 +20,8 @@ from tests.support.tree import ROOT
 PLUGINS = ROOT / "ansible" / "collections" / "ansible_collections" / "nanny" / "ops" / "plugins"
 #: What may be sent and is not offered, with the reason.
 NOT_OFFERED = {
-    "place patch": {"lxc_id"},  # the guide's name for what vmid says of both kinds
+    # lxc_id is the guide's name for what vmid says of both kinds; the control plane sets optional_safeguards.
+    "place patch": {"lxc_id", "optional_safeguards"},
     "place reboot": {"lxc_id"},
     "add schedule": {"blackouts"},  # a task with blackouts names a window, whose module compares calendars
     "change schedule": {"blackouts"},

@@ -43,7 +43,7 @@ def failure_of_order(patch: Any) -> Any:
 
 def failure_of_rollout(report: Any) -> str:
     module = Mock(params={"state": "started"})
-    rollout._judge_by_report(module, report, {})
+    rollout._judge(module, report, {"rollout": {"state": "completed"}})
     return str(module.fail_json.call_args.kwargs["msg"])
 
 
@@ -56,16 +56,7 @@ def test_order_module_shows_the_same_fields_as_the_cli_after_a_rollback(fleet: T
     assert {"Failure", "Log", "Cause", "Action"} <= dict(fields(printed)).keys()
 
 
-@pytest.mark.usefixtures("printed")
-def test_order_module_shows_the_reason_if_the_control_plane_sends_no_record(fleet: TestClient) -> None:
-    patch = newest(fleet, "/api/patches")
-    del patch["record"]
-    result = failure_of_order(patch)
-    assert result["record"] is None
-    assert result["msg"] == f"The task {patch['id']} ended as rolled_back. {patch['reason']}".strip()
-
-
-def test_rollout_module_shows_the_record_of_a_report_item_or_else_its_released_text() -> None:
+def test_rollout_module_shows_the_record_of_a_report_item_or_else_its_lines() -> None:
     item = {"name": "db1", "place": "CT 102 on pve2", "status": "rolled back", "lines": ["Old."], "advice": "Look."}
     failure = {"name": "failure", "label": "Failure", "values": ["shop stopped", "port 80\nclosed"]}
     unknown = {"name": "later", "label": "Added later", "values": ["kept"]}

@@ -323,11 +323,11 @@ def _to_result(module, plane, order, known):
 
 def _trouble(name, order):
     """Return why the target needs attention, even if the task itself succeeded; else an empty string."""
-    verdict = order.get("verdict") or {}
+    level = (order.get("verdict") or {}).get("level")
     if (order.get("condition") or {}).get("state", "works") != "works":
         return "The target %s needs attention; run 'nanny-ops status'." % name
-    if order["outcome"] in GOOD and verdict.get("level") in BAD_LEVELS:
-        return "The health result of %s is '%s'; run 'nanny-ops task show %s'." % (name, verdict["level"], order["id"])
+    if order["outcome"] in GOOD and level in BAD_LEVELS:
+        return "The health result of %s is '%s'; run 'nanny-ops task show %s'." % (name, level, order["id"])
     return ""
 
 
