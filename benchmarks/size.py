@@ -41,7 +41,7 @@ MORE = {
 }
 #: What a list cannot do without.
 NEEDED = {"/api/packages": "?name=package-0", "/api/corpus/search": "?q=disk+full"}
-ORDER = {"order": {"mode": "dry-run"}, "select": {"ranges": ["100-199"]}}
+ORDER = {"policy": {"mode": "dry-run"}, "by_hand": True, "select": {"ranges": ["100-199"]}}
 
 
 def lists(http: httpx.Client) -> dict[str, str]:
@@ -85,7 +85,7 @@ def writing(http: httpx.Client) -> Iterator[list[float]]:
 
 
 def measure(plane: Plane, quiet: int) -> list[Figure]:
-    """Ask for every list, then preview, place and cancel a batch of a thousand orders, then ask for nothing."""
+    """Ask for every list, then preview, start and abort a dry run of a thousand guests, then ask for nothing."""
     with httpx.Client(base_url=plane.url, timeout=120) as http:
         login = http.post("/api/auth/login", json={"email": EMAIL, "password": plane.password}).raise_for_status()
         http.headers["Authorization"] = f"Bearer {login.json()['access_token']}"
@@ -94,21 +94,20 @@ def measure(plane: Plane, quiet: int) -> list[Figure]:
             http.get(url).raise_for_status()
             spent = cpu(plane, lambda url=url: http.get(url).raise_for_status(), READS)
             figures.append(Figure(f"{name}, CPU", spent, "ms", LIST))
-        figures += batch(plane, http)
+        figures += dry_run(plane, http)
     time.sleep(10)
     spent = cpu(plane, lambda: time.sleep(quiet)) / 1000 * 60 / quiet
     return [*figures, Figure("idle, CPU of a minute", spent, "s", IDLE)]
 
 
-def batch(plane: Plane, http: httpx.Client) -> Iterator[Figure]:
+def dry_run(plane: Plane, http: httpx.Client) -> Iterator[Figure]:
     """Measure what orders of many cost, and how long others wait for them."""
     made: dict[str, Any] = {}
     steps: dict[str, Callable[[], httpx.Response]] = {
-        "preview": lambda: http.post("/api/patch-batches", json={**ORDER, "dry": True}),
-        "refused batch": lambda: http.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}),
-        "batch placed": lambda: http.post("/api/patch-batches", json=ORDER),
-        "batch shown": lambda: http.get(f"/api/patch-batches/{made['id']}"),
-        "batch cancelled": lambda: http.post(f"/api/patch-batches/{made['id']}/cancel"),
+        "preview": lambda: http.post("/api/rollouts/plan", json=ORDER),
+        "dry run started": lambda: http.post("/api/rollouts", json=ORDER),
+        "dry run shown": lambda: http.get(f"/api/rollouts/{made['id']}"),
+        "dry run aborted": lambda: http.post(f"/api/rollouts/{made['id']}/abort"),
     }
     for name, step in steps.items():
         with writing(http) as waits:
@@ -117,9 +116,9 @@ def batch(plane: Plane, http: httpx.Client) -> Iterator[Figure]:
             answer = step()
             spent = (cpu_seconds(plane.pid) - before) * 1000
             time.sleep(0.5)
-        if answer.is_error != (name == "refused batch"):
+        if answer.is_error:
             raise SystemExit(f"{name}: {answer.status_code} {answer.text[:500]}")
-        made = made or (answer.json() if name == "batch placed" else {})
+        made = made or (answer.json() if name == "dry run started" else {})
         yield Figure(f"{name}, CPU", spent, "ms")
         yield Figure(f"{name}, longest wait of a write", max(waits), "ms", WAIT)
 

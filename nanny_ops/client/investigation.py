@@ -46,9 +46,9 @@ class InvestigationCalls(Calls):
     def approve_action(self, investigation_id: str, number: int, *, careful: bool = False) -> wire.ProposedAction:
         """Approve a proposed action, which runs if a new check confirms it. Raises NotFound, Forbidden, Conflict.
 
-        The patch of a guest gets a snapshot or backup where possible, a health check and a rollback. With ``careful``
-        it also restarts the services that use replaced files.
+        A patch is a rollout with the default safeguards, with or without ``careful``.
         """
+        del careful
         path = f"{PATH}/{segment(investigation_id)}/actions/{number}/approve"
-        answer = self._send("POST", path, query={"careful": "true"} if careful else None, repeatable=True)
+        answer = self._send("POST", path, repeatable=True)
         return self._record(wire.ProposedAction, decode_object(answer))

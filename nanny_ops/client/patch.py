@@ -1,4 +1,4 @@
-"""Client methods for patch orders, batches and package exceptions."""
+"""Client methods for patch orders and package exceptions."""
 
 from __future__ import annotations
 
@@ -11,11 +11,9 @@ from nanny_ops.client.lazy_module import LazyModule
 if TYPE_CHECKING:
     from nanny_ops.protocol import package_exception as wire_exception
     from nanny_ops.protocol import patch as wire_patch
-    from nanny_ops.protocol import patch_batch as wire_batch
 else:
     wire_exception = LazyModule("nanny_ops.protocol.package_exception")
     wire_patch = LazyModule("nanny_ops.protocol.patch")
-    wire_batch = LazyModule("nanny_ops.protocol.patch_batch")
 
 
 class PatchCalls(Calls):
@@ -48,26 +46,6 @@ class PatchCalls(Calls):
         """
         return self._record(
             wire_patch.PatchOperation, self._object("POST", f"/api/patches/{segment(operation_id)}/release")
-        )
-
-    def place_batch(self, body: Mapping[str, Any], *, key: str = "") -> wire_batch.PatchBatch:
-        """Order a patch of all matching targets; fields as in BatchRequest. Raises ValidationFailed, Forbidden."""
-        headers = {"Idempotency-Key": key} if key else {}
-        answer = self._send("POST", "/api/patch-batches", body=dict(body), headers=headers, repeatable=bool(key))
-        return self._record(wire_batch.PatchBatch, self._json(answer))
-
-    def batches(self, limit: int = PAGE) -> list[wire_batch.PatchBatch]:
-        """List batches, newest first, without their targets."""
-        return [self._record(wire_batch.PatchBatch, row) for row in self._every("/api/patch-batches", {}, limit)]
-
-    def batch(self, batch_id: str) -> wire_batch.PatchBatch:
-        """Show a batch with its targets. Raises NotFound."""
-        return self._record(wire_batch.PatchBatch, self._object("GET", f"/api/patch-batches/{segment(batch_id)}"))
-
-    def cancel_batch(self, batch_id: str) -> wire_batch.PatchBatch:
-        """Cancel the batch's unfinished orders. Raises NotFound, Forbidden."""
-        return self._record(
-            wire_batch.PatchBatch, self._object("POST", f"/api/patch-batches/{segment(batch_id)}/cancel")
         )
 
     def add_exception(self, body: Mapping[str, Any]) -> wire_exception.PackageException:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 else:
     wire = LazyModule("nanny_ops.protocol.watch")
 
-StreamNoun = Literal["orders", "patches", "patch-batches", "reboots", "updates", "playbook-runs"]
+StreamNoun = Literal["orders", "patches", "reboots", "updates", "playbook-runs"]
 #: An event's name and its data; the name is empty after a period with only heartbeats.
 Event = tuple[str, dict[str, Any]]
 #: Seconds without an event after which idleness is reported; a heartbeat may come slightly early.
@@ -48,7 +48,7 @@ class WatchCalls:
     def watch(
         self, noun: StreamNoun, key: str, lost: Callable[[str, float], None] = lambda _why, _seconds: None
     ) -> Iterator[Event]:
-        """Yield the events of an order, a batch or a playbook run from its beginning to its end, each once.
+        """Yield the events of an order or a playbook run from its beginning to its end, each once.
 
         ``lost`` gets the reason for which a connection broke and the seconds until it is tried again. Raises NotFound,
         Forbidden, Unreachable, and Unauthorized where the token was revoked meanwhile.

@@ -83,7 +83,6 @@ from nanny_ops.control.orders.api import output as output_api
 from nanny_ops.control.orders.api import realtime as realtime_api
 from nanny_ops.control.orders.pages import order as order_pages
 from nanny_ops.control.patching.api import agent_update as agent_update_api
-from nanny_ops.control.patching.api import batch as batch_api
 from nanny_ops.control.patching.api import exclusion as exclusion_api
 from nanny_ops.control.patching.api import hold as hold_api
 from nanny_ops.control.patching.api import package as package_api
@@ -91,8 +90,8 @@ from nanny_ops.control.patching.api import patch as patch_api
 from nanny_ops.control.patching.api import prune as prune_api
 from nanny_ops.control.patching.api import reboot as reboot_api
 from nanny_ops.control.patching.api import result as result_api
-from nanny_ops.control.patching.pages import batch as batch_pages
 from nanny_ops.control.patching.pages import cve as cve_fix_pages
+from nanny_ops.control.patching.pages import dry_run as dry_run_pages
 from nanny_ops.control.patching.pages import exclusion as exclusion_pages
 from nanny_ops.control.patching.pages import guest as guest_patch_pages
 from nanny_ops.control.patching.pages import hold as hold_pages
@@ -142,7 +141,6 @@ ROUTERS = (
     audit_api.router,
     order_api.router,
     patch_api.router,
-    batch_api.router,
     rollout_api.router,
     script_api.router,
     signature_api.router,
@@ -223,7 +221,7 @@ ROUTERS = (
     report_pages.router,
     finding_pages.router,
     order_pages.router,
-    batch_pages.router,
+    dry_run_pages.router,
     guest_patch_pages.router,
     cve_fix_pages.router,
     hold_pages.router,

@@ -174,7 +174,6 @@ async def _prune(ticker: Ticker) -> None:
     steps: dict[str, Callable[[Tx], int]] = {
         "outputs": lambda tx: retention.delete_outputs(tx, outputs, settings, ticker.clock()),
         "operations": lambda tx: retention.delete_operations(tx, outputs, settings, ticker.clock()),
-        "batches": lambda tx: retention.delete_batches(tx, settings, ticker.clock()),
     }
     for name, step in steps.items():
         while dropped := await ticker.database.write_background(step):

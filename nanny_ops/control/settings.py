@@ -222,7 +222,7 @@ class Settings(BaseModel):
     operation_retention_days: int = Field(
         730,
         ge=0,
-        description="Days to keep ended tasks and batches, except their audit entries; 0 keeps them forever.",
+        description="Days to keep ended tasks, except their audit entries; 0 keeps them forever.",
     )
     survey_hours: int = Field(
         24,
@@ -299,7 +299,9 @@ class Settings(BaseModel):
         "on", description="Remove expired snapshots automatically; off leaves them until a user removes them."
     )
     patch_rest_failures: int = Field(
-        3, ge=1, description="Technical failures in a row after which a node is paused: its batch tasks wait."
+        3,
+        ge=1,
+        description="Technical failures in a row after which a node is paused: the tasks of rollouts wait there.",
     )
     patch_rest_seconds: int = Field(
         900, ge=1, description="Seconds that a node is paused before one of its tasks is tried."

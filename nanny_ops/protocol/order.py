@@ -87,7 +87,7 @@ class Order:
     updated_at: str
     #: Null for an order that does not expire.
     expires_at: str | None
-    #: The batch that it was placed with.
+    #: The rollout or other task that has placed it.
     parent_id: str = ""
     result: dict[str, Any] | None = field(default=None)
     delivered_at: str | None = None

@@ -255,7 +255,7 @@ class PatchOperation(PatchOptions):
     as_shown: str = ""
     #: Deviations from the dry run; null in lists, before the end, without a dry run, or once that is deleted.
     differences: list[Difference] | None = None
-    #: ID of its batch; empty for a single order.
+    #: ID of its rollout or other parent; empty for a single order.
     batch_id: str = ""
     created_at: str
     updated_at: str

@@ -171,9 +171,17 @@ class RolloutRequest(RolloutTerms):
     by_hand: bool = False
     #: With ``by_hand``: what an earlier patch has broken on its targets needs no repair, so schedules patch them again.
     accept_loss: bool = False
+    #: ID of a rollout that was a dry run: each target gets only the packages that its dry run has shown, as with the
+    #: field of a patch. The options that choose packages and script must be those of the dry run.
+    as_shown: Annotated[str, MaxLen(128)] = ""
     #: Short for the mode ``apply`` and ``reboot: if-required``. Such a rollout ends where another would halt or pause
     #: by itself. Without ``window``, ``until``, ``approvers`` and ``by_hand`` it has four hours, plus its bake times.
     careful: bool = False
+
+    @property
+    def is_reviewed(self) -> bool:
+        """Return whether it is a dry run that a person has started, for which the console has a review page."""
+        return self.by_hand and self.policy.mode == "dry-run"
 
     @property
     def ends_itself(self) -> bool:

@@ -1,4 +1,4 @@
-"""Events of the streams ``.../stream`` of orders, batches and playbook runs.
+"""Events of the streams ``.../stream`` of orders and playbook runs.
 
 The ``id`` of an event is a number, with which a client resumes the stream.
 """

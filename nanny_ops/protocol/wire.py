@@ -54,7 +54,6 @@ from nanny_ops.protocol.patch import (
     ScriptUpload,
     ScriptVersion,
 )
-from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch
 from nanny_ops.protocol.play_report import PlayReport, PlayReportDetail, PlayReportRequest
 from nanny_ops.protocol.playbook import Playbook
 from nanny_ops.protocol.playbook_run import PlaybookEvent, PlaybookRun, PlaybookRunRequest, PlaybookScope
@@ -114,7 +113,6 @@ from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
 COMMANDS = (DeviceAuthStart, Authorize, Deny, Register, RegisterWithToken, Refresh, Subscribe, Ack, Renew, OutputChunk)
 REQUESTS = (
     PatchRequest,
-    BatchRequest,
     RolloutRequest,
     PlanApprovalRequest,
     ExceptionRequest,
@@ -212,7 +210,6 @@ ANSWERS = (
     LostOrders,
     ScriptDigest,
     PatchOperation,
-    PatchBatch,
     InstalledSearch,
     ImageRow,
     Rollout,

@@ -9,7 +9,7 @@ from tests.support.tree import PACKAGE
 TEMPLATES = {path.name: path.read_text() for path in PACKAGE.glob("control/*/templates/*.html")}
 #: The functions of forms whose template has a question of its own, with that template.
 WITH_QUESTION = {
-    "review_batch": "patch_batch.html",
+    "review_dry_run": "dry_run.html",
     "run_schedule": "schedule.html",
     "start_maintenance": "maintenance.html",
     "upgrade_guest": "readiness.html",

@@ -30,7 +30,6 @@ SEVERAL = {
     "control/http/request_body.py": "values",
     "control/investigations/planner.py": "steps",
     "control/orders/pages/order.py": "orders",
-    "control/patching/batches.py": "targets",
     "control/patching/preview.py": "packages",
     "control/patching/prune.py": "guests",
     "control/patching/review.py": "guests",

@@ -17,6 +17,7 @@ from nanny_ops.protocol.signature import script_message
 from nanny_ops.protocol.text.clock import now
 from tests.fakes.model import resolution, serve_model
 from tests.integration.control.conftest import PASSWORD
+from tests.support import run_tasks
 from tests.support.console import CHECKED, OpenConsole, check_page, confirm, crawl, sign_in, violations
 from tests.support.console_demo import Demo, running
 from tests.support.waiting import until
@@ -159,13 +160,15 @@ def test_review_a_dry_run_and_watch_the_patch(demo: Demo, page: Page) -> None:
     assert installed(demo, 101) == before
     press(page, "Patch as shown")
     confirm(page)
+    patches = {"mode": "apply", "vmid": 101}
+    (patch,) = until(lambda: demo.stage.http.get("/api/patches", params=patches).json()["items"], "the patch of web1")
+    page.goto(f"/console/orders/{patch['id']}")
     expect(page.locator("#stdout")).to_contain_text("<b>migrating</b>")
     expect(page.get_by_role("list", name="Steps")).to_contain_text("running")
     assert 0 < float(page.get_by_role("progressbar").get_attribute("value")) < 1
     check_page(page, "patch-running")
     (demo.lab.guest(101).rootfs / "srv/go").touch()
-    expect(page.locator("#batch-status .badge")).to_have_text("completed")
-    press(page, "web1", "link")
+    expect(page.locator("#order-status")).to_contain_text("completed")
     changed = {name for name, version in installed(demo, 101).items() if version != before[name]}
     assert set(page.locator("#packages tbody th").all_inner_texts()) == changed == set(before) - {"nanny-demo-conf"}
     expect(page.locator("#left")).to_contain_text("Excluded in the task")
@@ -177,14 +180,14 @@ def test_review_a_dry_run_and_watch_the_patch(demo: Demo, page: Page) -> None:
 def test_cancel_a_running_order(demo: Demo, page: Page) -> None:
     http = demo.stage.http
     script = http.post("/api/scripts", json={"name": "slow", "content": "#!/bin/sh\necho waiting\nsleep 500\n"}).json()
-    request = {"order": {"mode": "dry-run", "script_id": script["id"]}, "select": {"vmids": [101]}}
-    (target,) = http.post("/api/patch-batches", json=request).json()["targets"]
-    page.goto(f"/console/orders/{target['operation_id']}")
+    request = {"policy": {"mode": "dry-run", "script_id": script["id"]}, "select": {"vmids": [101]}}
+    _, (task,) = run_tasks.start(http, request)
+    page.goto(f"/console/orders/{task['id']}")
     expect(page.locator("#stdout")).to_contain_text("waiting")
     press(page, "Cancel task")
     confirm(page)
     expect(page.locator("#order-status")).to_contain_text("cancelled")
-    until(lambda: not http.get(f"/api/orders/{target['operation_id']}").json()["holds_until"], "the script's end")
+    until(lambda: not http.get(f"/api/orders/{task['id']}").json()["holds_until"], "the script's end")
 
 
 def test_guest_and_node_pages_show_updates_usage_and_storage(page: Page) -> None:

@@ -112,8 +112,8 @@ def _show_pid_file(site: Site, machine: BootableMachine, run: Path) -> None:
 
 
 def _is_known(site: Site) -> bool:
-    preview = {"order": {"mode": "dry-run"}, "select": {"vmids": [VMID]}, "dry": True}
-    answer = site.operator.post("/api/patch-batches", json=preview)
+    preview = {"policy": {"mode": "dry-run"}, "select": {"vmids": [VMID]}}
+    answer = site.operator.post("/api/rollouts/plan", json=preview)
     return answer.is_success and bool(site.rows("/api/proxmox/guests")) and not answer.json()["skipped"]
 
 

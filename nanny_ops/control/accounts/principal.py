@@ -14,7 +14,7 @@ TEAM_HEADER = "Nanny-Team"
 _RANK: dict[str, int] = {"viewer": 1, "operator": 2, "admin": 3}
 #: The scope that changes below ``/api/NAME`` need. It only words a refusal, and grants nothing.
 _SCOPE_TO_CHANGE: dict[str, str] = {
-    **dict.fromkeys(("patches", "patch-batches", "rollouts", "reboots", "prunes", "maintenances"), "patch"),
+    **dict.fromkeys(("patches", "rollouts", "reboots", "prunes", "maintenances"), "patch"),
     **dict.fromkeys(("schedules", "windows", "package-exceptions", "release-upgrades", "play-reports"), "patch"),
     **dict.fromkeys(("join", "enrollment-tokens"), "enrol"),
     **dict.fromkeys(("notifications", "users", "teams", "playbook-runs"), "admin"),

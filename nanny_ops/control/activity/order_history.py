@@ -38,8 +38,6 @@ class NamedOrder:
     #: Its outcome or else its status; for a rollout or maintenance that waits for a person, its state; for a check
     #: of readiness, what it has found.
     state: str
-    #: Whether the ``parent_id`` of the order names a batch.
-    in_batch: bool = False
     #: The words for ``state`` where it needs more than its name, such as the release for which a guest is not ready.
     state_text: str = ""
     #: Whether it is a patch that has succeeded on a broken target.
@@ -77,11 +75,9 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         text = ""
         if order.kind == "readiness" and (checked := order.result_as(StoredReadiness).readiness):
             state, text = _READINESS.get(checked.state, checked.state), checked.state_text()
-        author, in_batch = authors[order.created_by], bool(order.batch_id)
+        author = authors[order.created_by]
         is_broken = left_broken.despite_success(tx, order)
-        named.append(
-            NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch, text, is_broken)
-        )
+        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, text, is_broken))
     return named
 
 

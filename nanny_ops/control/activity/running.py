@@ -1,6 +1,6 @@
 """The tasks that are in progress, each with its progress, for the overview and ``nanny-ops status``.
 
-A patch run, a maintenance, a downgrade and a batch are one task each; their steps appear only in the progress.
+A patch run, a maintenance and a downgrade are one task each; their steps appear only in the progress.
 """
 
 from collections import Counter, defaultdict
@@ -17,11 +17,10 @@ from nanny_ops.control.downgrades import progress as downgrade_progress
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.label import order_label
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.support.shown_text import short, words
 from nanny_ops.protocol.maintenance import MaintenanceRequest, NodeStep
-from nanny_ops.protocol.operation import OPEN, Status
+from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.overview import RunningTask
 from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -38,7 +37,6 @@ _NODE_ACTIVITIES: dict[NodeStep, str] = {
     "settle": "waiting for",
     "restore": "migrating guests back to",
 }
-_FAILED = (Status.FAILED, Status.EXPIRED)
 
 
 @dataclass(frozen=True)
@@ -53,20 +51,13 @@ def find(tx: Tx, person: Person) -> RunningWork:
     """Return the open tasks of a person's teams, without scheduled update checks and those that wait for a user."""
     wanted = order_history.visible(person, state="open")
     orders, count = activity_store.in_progress(tx, wanted, MAX_LISTED)
-    batch_ids = activity_store.open_batches(tx, wanted)
-    batches = batch_ids[:MAX_LISTED]
-    steps = activity_store.running_steps(tx, [*(order.id for order in orders), *batches])
+    steps = activity_store.running_steps(tx, [order.id for order in orders])
     tasks = [
         _of_order(tx, order, row, steps.get(order.id, []))
         for order, row in zip(orders, order_history.with_names(tx, orders), strict=True)
     ]
-    tasks += [
-        _of_batch(batch, batch_store.summaries(tx, [key])[key], steps.get(key, []))
-        for key in batches
-        if (batch := batch_store.get(tx, key, person.teams))
-    ]
     tasks.sort(key=lambda task: (task.is_waiting, task.started_at))
-    return RunningWork(tasks[:MAX_LISTED], count + len(batch_ids))
+    return RunningWork(tasks, count)
 
 
 def _of_order(tx: Tx, order: StoredOrder, row: NamedOrder, steps: Sequence[RunningStep]) -> RunningTask:
@@ -149,26 +140,6 @@ def _of_downgrade(order: StoredOrder, row: NamedOrder, task: RunningTask) -> Run
         progress=f"{progress}; waiting for your answer" if needs_answer else progress,
         reason=order.reason,
         is_waiting=task.is_waiting or needs_answer,
-    )
-
-
-def _of_batch(
-    batch: batch_store.Batch, summary: Sequence[tuple[str, str | None, int]], steps: Sequence[RunningStep]
-) -> RunningTask:
-    done = batch.placed - sum(number for status, _, number in summary if status in OPEN)
-    failed = sum(number for status, _, number in summary if status in _FAILED)
-    cancelled = sum(number for status, _, number in summary if status == Status.CANCELLED)
-    counts = _counts(done, batch.placed, "target", failed=failed, cancelled=cancelled)
-    label = "Dry run" if batch.request["order"]["mode"] == "dry-run" else "Patch"
-    return RunningTask(
-        id=batch.id,
-        title=f"{label} of {counted(batch.placed, 'target')}",
-        progress="; ".join([counts, *(_activities(steps) or ["waiting for the next target"])]),
-        is_waiting=not steps,
-        done=done,
-        total=batch.placed,
-        started_at=stamp(batch.created_at),
-        url=f"/console/batches/{batch.id}",
     )
 
 

@@ -202,7 +202,7 @@ def stopped_states(tx: Tx, ids: Collection[str]) -> dict[str, str]:
 
 
 class RunningStep(NamedTuple):
-    """A running task of a parent task or a batch; ``name`` is that of its target."""
+    """A running task of a parent task; ``name`` is that of its target."""
 
     kind: str
     mode: str
@@ -210,26 +210,19 @@ class RunningStep(NamedTuple):
 
 
 def in_progress(tx: Tx, wanted: Filter, limit: int) -> tuple[list[StoredOrder], int]:
-    """Return the first tasks that are not steps of a parent or a batch, the running ones first, and their number.
+    """Return the first tasks that are not steps of a parent, the running ones first, and their number.
 
     A rollout or maintenance that waits for a user is included only while one of its steps still runs.
     """
     step = operations.alias()
     running = select(step.c.id).where(step.c.parent_id == operations.c.id, step.c.status == Status.RUNNING)
-    chosen = wanted.where() & operations.c.parent_id.is_(None) & operations.c.batch_id.is_(None)
+    chosen = wanted.where() & operations.c.parent_id.is_(None)
     stopped = _STOPPED.with_only_columns(operations.c.id).correlate(None)
     chosen &= operations.c.id.not_in(stopped) | running.correlate(operations).exists()
     first = (operations.c.status != Status.RUNNING, as_number(operations.c.created_at) + 0, operations.c.id)
     rows = tx.connection.execute(select(operations).where(_among_open(chosen)).order_by(*first).limit(limit))
     found = [StoredOrder(**row._mapping) for row in rows]
     return found, total_of(tx, operations, _among_open(chosen), len(found), limit, 0)
-
-
-def open_batches(tx: Tx, wanted: Filter) -> list[str]:
-    """Return the ids of the batches that have an open task, the oldest first."""
-    query = select(operations.c.batch_id).where(_among_open(wanted.where() & operations.c.batch_id.is_not(None)))
-    query = query.group_by(operations.c.batch_id).order_by(func.min(operations.c.created_at))
-    return list(tx.connection.execute(query).scalars())
 
 
 def _among_open(condition: ColumnElement[bool]) -> ColumnElement[bool]:
@@ -239,8 +232,8 @@ def _among_open(condition: ColumnElement[bool]) -> ColumnElement[bool]:
 
 
 def running_steps(tx: Tx, owner_ids: Collection[str]) -> dict[str, list[RunningStep]]:
-    """Return the running steps by the id of their parent task or batch."""
-    owner, request = func.coalesce(operations.c.parent_id, operations.c.batch_id), operations.c.request
+    """Return the running steps by the id of their parent task."""
+    owner, request = operations.c.parent_id, operations.c.request
     query = select(
         owner,
         operations.c.kind,

@@ -1,4 +1,4 @@
-"""Following an order or a batch: one reader of the event log for both."""
+"""Following an order: the reader of its event log."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
@@ -15,16 +15,14 @@ from nanny_ops.control.orders import output
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import STREAMS, Outputs, Stream, read_text
-from nanny_ops.control.patching import batches
-from nanny_ops.control.patching.store import batch_store
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.realtime import RecordEvent
-from nanny_ops.protocol.operation import ENDED, OPEN, AnyKind
+from nanny_ops.protocol.operation import ENDED, AnyKind
 from nanny_ops.protocol.text.clock import EPOCH, stamp_optional
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP, WatchEnd, WatchOutput, WatchStatus, WatchStep
 
 #: What can be followed; an ``order`` is one of any kind.
-Noun = AnyKind | Literal["order", "batch"]
+Noun = AnyKind | Literal["order"]
 #: Events read at once.
 PAGE = 200
 #: The position after the last event: a reader at it has read everything. JavaScript's largest safe integer.
@@ -53,12 +51,6 @@ class Page:
 
 def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datetime) -> Page:
     """Return the events after a position. Raises NotFound."""
-    if noun == "batch":
-        batch = batches.visible(tx, person, key)
-        found = event_store.of_batch(tx, key, position, PAGE)
-        orders = order_store.get_many(tx, {event.order_id for event in found})
-        summary = _batch_summary(tx, key, now) if len(found) < PAGE else None
-        return Page(_may_read(tx, person, batch, found, now), found, orders, summary)
     order = order_store.get_many(tx, [key]).get(key)
     if order is None or order.team_id not in person.teams or noun not in ("order", order.kind):
         raise NotFound(f"There is no {'run' if noun == 'playbook' else noun} '{key[:64]}'.")
@@ -69,7 +61,7 @@ def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datet
 
 
 class Reader:
-    """Reads the events of one order or batch from a position; it keeps only the position."""
+    """Reads the events of one order from a position; it keeps only the position."""
 
     def __init__(
         self, database: Database, outputs: Outputs, clock: Callable[[], datetime], noun: Noun, key: str, position: int
@@ -141,16 +133,6 @@ def to_record(event: OrderEvent, order: StoredOrder | None) -> tuple[str, WatchS
         return STEP, WatchStep(operation_id=order.id, **event.data)
     about: dict[str, Any] = {"kind": order.kind, "agent_id": order.agent_id, "target": order.target}
     return STATUS, WatchStatus(operation_id=order.id, at=stamp_optional(event.at), **about, **event.data)
-
-
-def _batch_summary(tx: Tx, key: str, now: datetime) -> dict[str, int] | None:
-    """Count orders by outcome, None while something may still happen."""
-    summary: dict[str, int] = {}
-    for status, outcome, number in batch_store.summaries(tx, [key])[key]:
-        if status in OPEN:
-            return None
-        summary[outcome or status] = summary.get(outcome or status, 0) + number
-    return None if batch_store.holds_targets(tx, key, now) else summary
 
 
 def _is_final(order: StoredOrder, now: datetime) -> bool:

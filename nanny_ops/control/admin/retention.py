@@ -73,13 +73,6 @@ def delete_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetim
     return len(found)
 
 
-def delete_batches(tx: Tx, settings: Settings, now: datetime) -> int:
-    """Delete a bounded number of old batches whose orders were deleted; return their number."""
-    if not settings.operation_retention_days:
-        return 0
-    return retention_store.drop_batches(tx, now - timedelta(days=settings.operation_retention_days), BATCH_SIZE)
-
-
 def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     """Delete expired metrics, events, device codes and revoked tokens; return whether there may be more.
 

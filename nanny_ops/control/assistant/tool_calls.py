@@ -10,7 +10,6 @@ from typing import Any, TypeVar
 from msgspec import to_builtins
 
 from nanny_ops.control.assistant import registry
-from nanny_ops.control.assistant.call_arguments import PATCHING
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.run_state import PREVIOUS, STEPS, Context, Emit, RunState
 from nanny_ops.control.db.database import Tx
@@ -87,10 +86,7 @@ class ToolCalls:
     async def _call(self, call: ToolCall, key: str) -> ToolResult:
         if call.arguments.get("targets") == [PREVIOUS]:  # no targets at all would select the whole fleet
             return ToolResult(summary="That leaves no host or guest for the rest of the question.")
-        arguments = call.arguments
-        if call.tool in PATCHING and not self.state.calls:  # a program that names the tool gets the tool's defaults
-            arguments = {"careful": True} | arguments
-        result = await registry.read(self.context, call.tool, arguments)
+        result = await registry.read(self.context, call.tool, call.arguments)
         triage = self.state.results.triage
         # An investigation only reads, so an operator's request starts it; a program's or model's needs an approval.
         if (

@@ -32,7 +32,7 @@ class Entry:
 #: Those without a group are always shown; the others are folded away until they are in use.
 ENTRIES = (
     Entry("", "Overview", "/console", "overview"),
-    Entry("", "Tasks", "/console/orders", "order", related=("/console/batches",)),
+    Entry("", "Tasks", "/console/orders", "order", related=("/console/dry-runs",)),
     Entry("", "Reports", "/console/reports", "log"),
     Entry("", "Guests", "/console/guests", "lxc", related=("/console/snapshots",)),
     Entry("", "Updates", "/console/updates", "download"),

@@ -23,7 +23,7 @@ from nanny_ops.control.db.tables.installation import installation_problems
 from nanny_ops.control.db.tables.llm_cache import llm_cache
 from nanny_ops.control.db.tables.notification import notification_targets
 from nanny_ops.control.db.tables.package import package_sets
-from nanny_ops.control.db.tables.patch import patch_batches
+from nanny_ops.control.db.tables.patch import package_exceptions
 from nanny_ops.control.db.tables.plane import control_planes
 from nanny_ops.control.db.tables.play_report import play_reports
 from nanny_ops.control.db.tables.proxmox import clusters
@@ -49,7 +49,7 @@ METADATA, *_ = (
     notification_targets,
     identities,
     package_sets,
-    patch_batches,
+    package_exceptions,
     control_planes,
     play_reports,
     supply_options,

@@ -119,8 +119,6 @@ KINDS: dict[str, str] = {
     "rollout.retried": "failed and missed targets are tried again",
     "rollout.aborting": "a rollout was aborted; its running tasks finish",
     "rollout.ended": "a rollout has ended; outcome",
-    "batch.placed": "a batch of tasks was started; number of tasks, number of skipped targets, and mode",
-    "batch.cancelled": "the open tasks of a batch were cancelled; number of tasks",
     "playbook.ordered": "a playbook run was requested; playbook, and whether it is a check",
     "playbook.started": "a playbook run has started",
     "playbook.ended": "a playbook run has ended; outcome and reason",

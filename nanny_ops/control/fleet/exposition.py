@@ -49,7 +49,7 @@ HELP: dict[str, str] = {
     "pve_replication_failed_syncs": "Failures in a row of a replication job.",
     "pve_not_backed_up_info": "A guest that no backup job covers.",
     "pve_not_backed_up_total": "Number of guests of a cluster that no backup job covers, as far as known.",
-    "nanny_node_resting": "A node that is paused after repeated failures; tasks of batches wait.",
+    "nanny_node_resting": "A node that is paused after repeated failures; tasks of rollouts wait.",
     "nanny_pve_unknown": "An object whose state is unknown, since no agent reports it.",
     "nanny_pve_age_seconds": "Seconds since a cluster, node, guest or storage was last reported.",
 }

@@ -1,4 +1,4 @@
-"""Selection of the targets of a batch: all that match, and the reason for each that is skipped."""
+"""Selection of the targets of a rollout: all that match, and the reason for each that is skipped."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -126,7 +126,6 @@ def choose(
     start_stopped: bool,
     patching: Patching | None = None,
     can_wait: bool = False,
-    places: Collection[TargetId] | None = None,
     scopes: Collection[str] | None = None,
 ) -> SelectionResult:
     """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
@@ -134,8 +133,8 @@ def choose(
     With ``can_wait``, a guest that is down only for a moment is a target too, as for a rollout, which waits for it.
     So is a stopped VM whose system has yet to decide, since a rollout reads that first; see also ``checks_first``.
     With ``patching``, the guests that an admin has excluded are left out.
-    ``places`` narrows them down, since several clusters may have the same VMID. With ``scopes``, the agents of other
-    scopes are not read, so that their hosts are left out and their guests have no agent.
+    With ``scopes``, the agents of other scopes are not read, so that their hosts are left out and their guests have
+    no agent.
     """
     ranges, excluded_ranges = _ranges("select", wanted), _ranges("exclude", unwanted)
     found, excludes = SelectionResult([], []), _has_criteria(unwanted)
@@ -145,7 +144,7 @@ def choose(
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
         is_undecided = _is_os_undecided(candidate, wanted, unwanted, patching.terms if patching else None)
         criteria = _decidable(tx, candidate, replace(wanted, os=[]) if is_undecided else wanted, patching)
-        if not _matches(candidate, criteria, ranges) or (places is not None and candidate.place not in places):
+        if not _matches(candidate, criteria, ranges):
             continue
         if patching is not None and (alone := _left_alone(candidate, wanted, patching)):
             found.skipped.append(alone)
@@ -224,12 +223,13 @@ def without_script(candidate: Candidate, error: NoScriptForTarget) -> Skipped:
 
 
 def _left_alone(candidate: Candidate, wanted: Select, patching: Patching) -> Skipped | None:
-    """Return the record of a guest that its exclusion keeps out; one that is named by its VMID may still be checked."""
+    """Return the record of a guest that its exclusion keeps out; one that is named may still be checked."""
     exclusion = left_alone.exclusion_of(candidate.guest, patching.at)
     if exclusion is None or candidate.guest is None or candidate.guest.template or _is_gone(candidate):
         return None
     vmid = candidate.guest.vmid
-    if vmid in wanted.vmids and (patching.terms.mode == "dry-run" or patching.terms.ignore_exclusion):
+    is_named = vmid in wanted.vmids or candidate.guest.id in wanted.guest_ids
+    if is_named and (patching.terms.mode == "dry-run" or patching.terms.ignore_exclusion):
         return None
     reason = f"It {exclusion.describe()}. {exclusion.how_to_end(vmid)}"
     return replace(skipped(candidate, "excluded", reason), kept_by="admin")

@@ -287,7 +287,7 @@ class Availability:
         """Return why a step must wait so that a shared server is down alone; ``affected`` is what it takes down.
 
         Only steps that are under way are waited for, and those wait for no other, so nothing can deadlock. The
-        server gets its turn at the latest when the rest of its ring or batch has ended.
+        server gets its turn at the latest when the rest of its ring has ended.
         """
         own = {machine.place, *(one.place for one in affected)}
         # An upgrade that waits for a repair may do so for hours, and holds up only the members of its services.

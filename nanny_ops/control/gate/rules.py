@@ -93,7 +93,7 @@ TABLE: dict[Rule, Row] = {
     # An unattended run has a window and a minimum age of its own.
     Rule.BLACKOUT: Row(GO, WARN, WARN),
     Rule.MINIMUM_AGE: Row(GO, WARN, WARN),
-    # One HA group often has all guests of a cluster, and a batch of them would expire before its end.
+    # One HA group often has all guests of a cluster, and single orders for them would expire while they wait.
     Rule.HA_GROUP_BUSY: Row(WAIT, WAIT, GO),
     # An order queues for the lease of its target, and its job sees whether the guest runs.
     Rule.TARGET_BUSY: Row(WAIT, WAIT, GO),

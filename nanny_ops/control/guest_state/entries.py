@@ -78,7 +78,7 @@ def _has_suspects(tx: Tx, one: Attempt) -> bool:
 def _work(tx: Tx, person: Person, team_id: str, key: str, attempts: Sequence[Attempt]) -> tuple[Subject, list[Child]]:
     try:
         subject = report_subject.get(tx, person, key, attempts[0].at)
-    except NotFound:  # single orders and batches have no report, and retention may delete a parent first
+    except NotFound:  # single orders have no report, and retention may delete a parent first
         orders = report_store.single_orders(tx, [one.order_id for one in attempts])
         return Subject("", team_id, "", attempts[0].at), orders
     places = {one.machine.place for one in attempts}

@@ -10,7 +10,7 @@ from nanny_ops.protocol.logic import target_key
 
 #: A name that neither a shell nor the CLI takes for something else, such as the verb of ``patch list``.
 _USABLE = re.compile(
-    r"(?!(?:all|batch|cancel|downgrade|everything|host|list|log|now|release|run|show|watch)$)"
+    r"(?!(?:all|cancel|downgrade|everything|host|list|log|now|release|run|show|watch)$)"
     r"(?!(?:(?:lxc|qemu|vm|ct)-[0-9]+|[A-Z]+)$)"  # a VMID with its type, or a placeholder such as GUEST
     r"[A-Za-z][A-Za-z0-9.-]*"
 )

@@ -66,7 +66,6 @@ LIMITS: dict[str, BodyLimit | None] = {
     "/api/corpus/{corpus_id}/documents": BodyLimit(MIB, sender="operator"),
     "/api/maintenances": ORDER,
     "/api/orders": ORDER,
-    "/api/patch-batches": ORDER,
     "/api/patches": PATCH,
     "/api/play-reports": ORDER,
     "/api/playbook-runs": ORDER,
@@ -84,8 +83,8 @@ LIMITS: dict[str, BodyLimit | None] = {
     "/api/windows": TEXT,
     "/api/windows/preview": TEXT,
     "/api/windows/{window_id}": TEXT,
-    "/console/batches": CHECKLIST,
-    "/console/batches/{batch_id}/review": CHECKLIST,
+    "/console/dry-runs": CHECKLIST,
+    "/console/dry-runs/{rollout_id}/review": CHECKLIST,
     "/console/playbooks/{name}": CHECKLIST,
     "/console/scripts": TEXT,
     # The output of commands, from an agent or an operator.

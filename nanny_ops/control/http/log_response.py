@@ -20,7 +20,7 @@ class LogResponse(Response, ABC):
     media_type = "text/event-stream"
 
     def __init__(self, streams: Streams, headers: Mapping[str, str], *, peer: str, owner: str, key: str) -> None:
-        """Serve the person ``owner``, and wake at each event of ``key``: the id of an order, a batch or a person."""
+        """Serve the person ``owner``, and wake at each event of ``key``: the id of an order or a person."""
         super().__init__(b"", headers=headers)
         del self.headers["content-length"]
         self._streams, self._peer, self._owner, self._key = streams, peer, owner, key

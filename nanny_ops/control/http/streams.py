@@ -188,7 +188,7 @@ class Streams:
         self._bind(stream, owner, subjects, topics)
 
     def follow(self, stream: Stream, owner: str, key: str) -> None:
-        """Wake a stream at each event of an order, a batch or a playbook run."""
+        """Wake a stream at each event of an order or a playbook run."""
         stream.reads = True
         self.share(stream, owner, (key,), ())
         self._readers += 1
@@ -264,9 +264,9 @@ class Streams:
             for event in found:
                 self._seq = event.seq
                 self._deliver(event)
-            for seq, order_id, batch_id in changed:
+            for seq, order_id, owner_id in changed:
                 self._order_seq = seq
-                self._wake_readers(order_id, batch_id)
+                self._wake_readers(order_id, owner_id)
             more = BATCH in (len(found), len(changed))
         return self._poll_interval
 

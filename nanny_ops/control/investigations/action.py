@@ -16,18 +16,23 @@ from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.target import guest_of
+from nanny_ops.control.patching import options, safeguards
+from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.catalogue import Catalogue, require_ansible
 from nanny_ops.control.playbooks.folder import Folders
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.settings import Settings
-from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound
+from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound, ValidationFailed
 from nanny_ops.protocol.diagnosis import MODEL_RULE, Diagnosis
 from nanny_ops.protocol.investigation import ProposedAction
-from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.playbook_run import PlaybookRunRequest
+from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.text.clock import stamp
 
 #: How long the check, and then the order, waits for the agent: neither may start long after the approval.
@@ -55,9 +60,7 @@ class Approvals:
     playbooks: Catalogue
     folders: Folders
 
-    def approve(
-        self, tx: Tx, person: Person, investigation_id: str, number: int, now: datetime, *, careful: bool = False
-    ) -> ProposedAction:
+    def approve(self, tx: Tx, person: Person, investigation_id: str, number: int, now: datetime) -> ProposedAction:
         """Start the check of an action, unless it is under way or ordered. Raises NotFound, Forbidden, Conflict."""
         source = investigation_kind.get(tx, person, investigation_id)
         person.require(source.team_id, "operator", "patch")
@@ -70,10 +73,12 @@ class Approvals:
         # Refuse at once what would be refused after the check.
         if action.action == "playbook":
             self._playbook_request(tx, person, source, action)
+        elif action.action == "patch":
+            self._plan_patch(tx, person, source, now)
         else:
-            self._draft_action(tx, person, source, action, now, careful=careful)
+            self._draft_action(tx, person, source, action, now)
         check = self._draft(tx, person, source, "investigation", source.request, now)
-        approval = {"investigation_id": source.id, "number": number, "careful": careful}
+        approval = {"investigation_id": source.id, "number": number}
         link = {"approval": approval, "rules_only": action.rule != MODEL_RULE}
         lifecycle.create(tx, replace(check, request={**check.request, **link}))
         detail = {"proposed": action.action, "argument": action.argument, "check": check.id}
@@ -89,30 +94,45 @@ class Approvals:
         action = investigation_kind.KIND.to_response(source).actions[link.number - 1]
         try:
             _require_confirmed(action, diagnosis)
-            order_id = self._place(tx, _approver(tx, check), source, action, now, careful=link.careful)
+            order_id = self._place(tx, _approver(tx, check), source, action, now)
         except NannyError as error:
             _save(tx, source, replace(action, state="dropped", reason=error.message))
         else:
             _save(tx, source, replace(action, state="ordered", order_id=order_id))
 
-    def _place(
-        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime, *, careful: bool
-    ) -> str:
+    def _place(self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime) -> str:
+        if action.action == "patch":
+            return rollout_kind.create(tx, self._plan_patch(tx, person, source, now), now).id
         if action.action != "playbook":
-            return lifecycle.create(tx, self._draft_action(tx, person, source, action, now, careful=careful)).id
+            return lifecycle.create(tx, self._draft_action(tx, person, source, action, now)).id
         request = self._playbook_request(tx, person, source, action)
         entry = self.playbooks.find(request.playbook)
         digest = self.playbooks.digest(entry, request.vars)
         return playbook_run.place(tx, person, request, entry, digest, self.folders.home, self.settings, now)[0].id
 
+    def _plan_patch(self, tx: Tx, person: Person, source: StoredOrder, now: datetime) -> rollout_kind.Prepared:
+        """Plan the patch of an investigation's target; it reboots nothing. Raises Conflict if it is refused."""
+        agent = order_service.get_agent(tx, person, source.agent_id)
+        name, select = agent.hostname, {"kinds": ["host"], "agents": [agent.id]}
+        if source.vmid is not None:
+            guest = guest_of(tx, source, agent)
+            if guest is None:
+                raise Conflict("The guest is not in the inventory any more; nothing was changed.")
+            name, select = patch_review.name_of([(guest.vmid, guest.name)]), {"guest_ids": [guest.id]}
+        # A host has no snapshot, so it gets the defaults of a single task for a host.
+        terms = safeguards.patch({"mode": "apply"}) if source.vmid is None else {"mode": "apply"}
+        given = {"name": name[:128], "select": select, "team_id": source.team_id, "by_hand": True}
+        request = convert(safeguards.rollout(given | {"policy": terms}), RolloutRequest)
+        policy = options.with_defaults(request.policy, self.settings)
+        try:
+            return rollout_kind.prepare(tx, person, replace(request, policy=policy), now)
+        except ValidationFailed as error:
+            raise Conflict(rollout_plan.left_out_reason(error)) from None
+
     def _draft_action(
-        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime, *, careful: bool
+        self, tx: Tx, person: Person, source: StoredOrder, action: ProposedAction, now: datetime
     ) -> StoredOrder:
-        patch: dict[str, Any] = {"mode": "apply"}
-        if source.vmid:  # a host has no snapshot to return to
-            patch = careful_defaults.protected(patch, restart_services=careful)
         orders: dict[str, tuple[Kind, dict[str, Any]]] = {
-            "patch": ("patch", patch),
             "reboot": ("reboot", {"reason": f"Proposed by {source.id}"}),
             "service_restart": ("restart", {"unit": action.argument}),
         }

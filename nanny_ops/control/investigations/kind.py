@@ -48,8 +48,6 @@ class ApprovedAction:
 
     investigation_id: str
     number: int
-    #: Whether the patch of a guest also restarts the services that use replaced files.
-    careful: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -64,7 +64,5 @@ async def show_investigation(visit: AsVisit, investigation_id: str, command: str
 @directory.action("Approve a proposed action", "/console/investigations")
 async def approve_action(visit: AsVisit, investigation_id: str, number: int) -> Response:
     """Approve a proposed action."""
-    await investigation_api.approve_investigation_action(
-        investigation_id, number, visit.person, visit.control, careful=True
-    )
+    await investigation_api.approve_investigation_action(investigation_id, number, visit.person, visit.control)
     return visit.back("Approved. The action runs if a new check confirms it.")

@@ -18,7 +18,6 @@ FORMS = {
     "reboots": "POST reboots",
     "orders/*/rollback": "POST patches/{0}/rollback",
     "(orders|playbook-runs)/*/cancel": "POST {0}/{1}/cancel",
-    "batches/*/cancel": "POST patch-batches/{0}/cancel",
     "rollouts/*/(abort|skip-ring)": "POST rollouts/{0}/{1}",
     "maintenances/*/abort": "POST maintenances/{0}/abort?force={force}",
     "(agents|tokens)/*/revoke": "POST {0}/{1}/revoke",

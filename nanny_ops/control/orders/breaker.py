@@ -1,4 +1,4 @@
-"""Circuit breaker for nodes: after repeated technical failures, batch orders on the node are paused.
+"""Circuit breaker for nodes: after repeated technical failures, the orders of parents on the node are paused.
 
 After the pause, one order is tried: if it ends without a technical failure the others continue, otherwise the node is
 paused again. Orders that a user placed individually are not paused.
@@ -82,8 +82,8 @@ def sweep(tx: Tx, rest: Pause, now: datetime) -> list[breaker_store.Breaker]:
 
 
 def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: datetime) -> str:
-    """Return why a batch order must wait for its node, or an empty string. ``busy``: another order runs there."""
-    row = breaker_store.get(tx, order.agent_id) if order.placed_with else None
+    """Return why a step of a parent must wait for its node; empty if not. ``busy``: another order runs there."""
+    row = breaker_store.get(tx, order.agent_id) if order.parent_id else None
     if row is None or row.failures < rest.failures:
         return ""
     until = row.failed_at + rest.pause

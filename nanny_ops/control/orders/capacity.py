@@ -131,9 +131,9 @@ def _older(
             return
         if _age(order) >= _age(asking) or _place(order) in taken:
             continue
-        if order.placed_with and order.agent_id not in resting:
+        if order.parent_id and order.agent_id not in resting:
             resting[order.agent_id] = bool(breaker.wait_reason(tx, order, bounds.rest, True, now))
-        if not (order.placed_with and resting[order.agent_id]):
+        if not (order.parent_id and resting[order.agent_id]):
             yield order
             taken.add(_place(order))
 

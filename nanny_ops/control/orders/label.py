@@ -37,6 +37,6 @@ def order_label(order: Order) -> str:
     if order.kind == "downgrade" and order.spec.get("search"):
         return "Search"
     if order.kind == "rollout" and order.spec.get("by_hand"):
-        return "Patch request"
+        return "Patch request" if order.spec["policy"]["mode"] == "apply" else "Dry run request"
     key = order.spec.get("mode", "") if order.kind == "patch" else order.kind
     return ORDER_LABELS.get(key, words(order.kind).capitalize())

@@ -140,7 +140,7 @@ def emit_to_fleet(tx: Tx, order: StoredOrder, happened: str, more: Callable[[], 
         "status": order.status,
         "outcome": order.outcome,
         "reason": order.reason,
-        "batch_id": order.placed_with,
+        "batch_id": order.parent_id or "",
         **more(),
     }
     is_host = order.target == "host"

@@ -317,7 +317,7 @@ def to_order(order: StoredOrder) -> Order:
         created_at=stamp(order.created_at),
         updated_at=stamp(order.updated_at),
         expires_at=None if order.expires_at == NEVER else stamp_optional(order.expires_at),
-        parent_id=order.placed_with,
+        parent_id=order.parent_id or "",
         former_guest_id=order.guest_id or "",
         result=order.result,
         delivered_at=stamp_optional(order.delivered_at),

@@ -53,7 +53,7 @@ def place_step(tx: Tx, child: StoredOrder, place: str, now: datetime) -> StoredO
         ids = [f"{child.kind}-{uuid.uuid5(uuid.NAMESPACE_URL, f'{name}/{n}')}" for n in range(first, first + ATTEMPTS)]
         known = order_store.get_many(tx, ids)
         for found in (known[key] for key in ids if key in known):
-            if not found.placed_with and (found.agent_id, found.target) == (child.agent_id, child.target):
+            if not found.parent_id and (found.agent_id, found.target) == (child.agent_id, child.target):
                 adopted = lifecycle.change(tx, found, parent_id=child.parent_id, created_by=child.created_by)
                 parent.wake_parent(tx, adopted, now)
                 return adopted

@@ -21,7 +21,7 @@ HIDDEN = "hidden: needs the role operator"
 
 
 class Source(Protocol):
-    """An order, a batch or a play report."""
+    """An order or a play report."""
 
     @property
     def id(self) -> str:

@@ -47,7 +47,7 @@ class ParentKind(OrderKind[Request, OrderResult, Response], ABC):
 def emit(
     tx: Tx, team_id: str, key: str, event: str, detail: dict[str, Any], now: datetime, *, name: str = "", node: str = ""
 ) -> None:
-    """Emit an event of the fleet, such as ``rollout.ended``, about the parent order or the batch with this ID."""
+    """Emit an event of the fleet, such as ``rollout.ended``, about the parent order with this ID."""
     change = fleet_events.Change(event, f"{event.partition('.')[0]}/{key}", key, name, node, detail)
     fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), [change], now)
 

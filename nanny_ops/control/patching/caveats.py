@@ -50,13 +50,13 @@ def of(order: StoredOrder) -> PatchSummary:
 
 
 def unprotected_patches(tx: Tx, parent_id: str) -> list[StoredOrder]:
-    """Return the patches of a batch or rollout that ran without their protection, one for each target."""
+    """Return the patches of a rollout that ran without their protection, one for each target."""
     patches = caveat_store.of_parents(tx, [parent_id])[parent_id]
     return list({(order.agent_id, order.target): order for order in patches}.values())
 
 
 def patches_with_loss(tx: Tx, parent_id: str) -> list[StoredOrder]:
-    """Return the patches of a batch or rollout that have lost a service."""
+    """Return the patches of a rollout that have lost a service."""
     return caveat_store.of_parents(tx, [parent_id], caveat_store.LOST)[parent_id]
 
 

@@ -63,7 +63,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
-from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
+from nanny_ops.control.patching.store import hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store.script_store import Script
@@ -90,9 +90,6 @@ from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
-
-#: An agent that has not fetched its order by then is taken to be away.
-FETCHED_WITHIN = timedelta(minutes=3)
 
 
 class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
@@ -263,12 +260,6 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         _require_allowed(tx, agent, target, spec, None if spec.release_upgrade else script, now)
         return order.with_request(replace(spec, node_script=node_script))
 
-    def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
-        """Hold the patch of the control plane's own guest back until the rest of its batch is done."""
-        if order.request_as(PatchSpec).last and batch_store.has_work_before(tx, order, now - FETCHED_WITHIN):
-            return order, "The control plane runs in this guest, so the rest of its batch comes first."
-        return order, ""
-
     def protected_on(self, order: StoredOrder) -> set[str] | None:
         """Return the storage for a new backup, if the order is expected to make one."""
         spec = order.request_as(PatchSpec)
@@ -384,7 +375,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         release_upgrade=spec.release_upgrade,
         downgrade=spec.downgrade,
         repair_wait=repair_wait.of(order),
-        batch_id=order.placed_with,
+        batch_id=order.parent_id or "",
         created_at=stamp(order.created_at),
         updated_at=stamp(order.updated_at),
         expires_at=stamp(order.expires_at),

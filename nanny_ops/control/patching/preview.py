@@ -70,9 +70,9 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
     following = {"remove"} if script.name in RPM_MANAGERS else {"install", "remove"}
     chosen = [change for change in patch_store.changes_of(tx, dry.id) if change.action not in following]
     names = _names(dry, chosen, {hold.name for hold in held})
-    return replace(
-        request, **taken | {"only": [] if script.name in FULL_UPGRADE_MANAGERS else names, "script_id": script.id}
-    )
+    taken["only"] = [] if script.name in FULL_UPGRADE_MANAGERS else names
+    # A request that names a script counts as one with a custom script, so a shipped one is chosen again instead.
+    return replace(request, **taken, script_id=script.id if shown.script_id else "")
 
 
 def differences(tx: Tx, order: StoredOrder, found: PatchOperation) -> list[Difference] | None:

@@ -1,10 +1,13 @@
-"""Review before patching: a dry run of picked targets, the same with other exclusions, then the patch as shown."""
+"""Review before patching: a dry run of picked targets, the same with other exclusions, then the patch as shown.
+
+The functions return requests for rollouts as JSON, with only what the person has chosen.
+"""
 
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any
 
 import msgspec
 
@@ -12,33 +15,32 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import batches, preview, status_update
-from nanny_ops.control.patching.batches import MAX_TARGETS, Picked
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.patching.forecast import warning_lines
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
-from nanny_ops.control.patching.store import batch_store, patch_store, review_store
-from nanny_ops.control.patching.store.batch_store import Batch
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store, review_store
 from nanny_ops.control.patching.store.review_store import SharedChange
+from nanny_ops.control.rollouts import as_shown
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.logic import careful
-from nanny_ops.protocol.operation import OPEN, Status
-from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import BatchRequest, Select
+from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch_order import Protect
+from nanny_ops.protocol.rollout import FINAL_STATES, Rollout, RolloutRequest
+from nanny_ops.protocol.text.plural import counted
 
-DRY_RUN = PatchTerms(mode="dry-run")
-
-
-class Proposal(NamedTuple):
-    """The arguments of :func:`.patch_batch.plan`."""
-
-    request: BatchRequest
-    picked: Picked
+Json = dict[str, Any]
+#: Guests that one selection can name.
+MAX_GUESTS = 1000
+#: A run of more guests than this is called by their number.
+NAMED = 3
 
 
 @dataclass(kw_only=True)
@@ -58,98 +60,105 @@ def check_guests(guests: Sequence[GuestSummary]) -> None:
     """Raise ValidationFailed unless these guests can be patched together."""
     if not guests:
         raise ValidationFailed("Select at least one guest.")
-    if len(guests) > MAX_TARGETS:
-        raise ValidationFailed(
-            f"{len(guests)} guests are selected, and a batch may have {MAX_TARGETS}. Narrow the filter."
-        )
+    if len(guests) > MAX_GUESTS:
+        raise ValidationFailed(f"{len(guests)} guests are selected, and the limit is {MAX_GUESTS}. Narrow the filter.")
     if len({guest.team_id for guest in guests}) > 1:
         raise ValidationFailed("These guests belong to several teams. Select the guests of one team.")
 
 
-def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) -> Proposal:
+def name_of(guests: Sequence[tuple[int, str]]) -> str:
+    """Return the name of a run of guests, which are given by VMID and name."""
+    if len(guests) > NAMED:
+        return counted(len(guests), "guest")
+    return join_names([name if name and name.isprintable() else str(vmid) for vmid, name in guests])[:128]
+
+
+def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) -> Json:
     """Return a dry run of exactly these guests. Raises ValidationFailed."""
     check_guests(guests)
-    select = Select(vmids=sorted({guest.vmid for guest in guests}))
-    request = BatchRequest(
-        order=replace(DRY_RUN, start_stopped=start_stopped), select=select, team_id=guests[0].team_id
-    )
-    return Proposal(request, {TargetId(guest.scope, f"{guest.kind}:{guest.vmid}"): "" for guest in guests})
+    name, select = name_of([(one.vmid, one.name) for one in guests]), {"guest_ids": [one.id for one in guests]}
+    policy = {"mode": "dry-run", "start_stopped": start_stopped}
+    return {"name": name, "select": select, "policy": policy, "team_id": guests[0].team_id, "by_hand": True}
 
 
-def of_host(agent: Agent) -> Proposal:
+def of_host(agent: Agent) -> Json:
     """Return a dry run of an agent's host."""
-    request = BatchRequest(order=DRY_RUN, select=Select(agents=[agent.id]), team_id=agent.team_id)
-    return Proposal(request, {TargetId(agent.cluster_pk or agent.id, host_key(agent.id)): ""})
+    name, select = agent.hostname[:128] if agent.hostname.isprintable() else "", {"agents": [agent.id]}
+    return {"name": name, "select": select, "policy": {"mode": "dry-run"}, "team_id": agent.team_id, "by_hand": True}
 
 
-def repeat(tx: Tx, batch: Batch, wanted: PatchTerms) -> Proposal:
-    """Return a dry run of a batch's targets, with the wanted exclusions and protection."""
-    picked = {status_update.place(tx, order): "" for order in batch_store.orders(tx, batch.id)}
-    terms = replace(_terms(batch, wanted), mode="dry-run", exclude=wanted.exclude, security_only=wanted.security_only)
-    return _proposal(batch, terms, picked)
+def repeat(dry_run: Rollout, chosen: Mapping[str, Any]) -> Json:
+    """Return the same dry run with other fields of the policy."""
+    return _like(dry_run, {"mode": "dry-run", **chosen})
 
 
-def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int, *, probe: bool = False) -> Proposal:
-    """Return the patch that a batch of dry runs shows, with the wanted protection, and the usual probe.
+def patch_as_shown(tx: Tx, dry_run: Rollout, chosen: Mapping[str, Any], seen: int) -> Json:
+    """Return the patch that a dry run shows, with the chosen fields of the policy.
 
     ``seen`` is the number of completed dry runs that were reviewed. Raises Conflict unless that is what would be done.
     """
-    terms, orders = _terms(batch, wanted), batch_store.orders(tx, batch.id)
-    completed = [order for order in orders if order.status == Status.COMPLETED]
-    if terms.mode != "dry-run" or any(order.status in OPEN for order in orders):
+    shown = dry_run.request.policy
+    if dry_run.state not in FINAL_STATES:
         raise Conflict("Only a dry run that has ended can be applied. Wait for its end, or cancel the rest of it.")
-    if (set(wanted.exclude), wanted.security_only) != (set(terms.exclude), terms.security_only):
+    if (set(chosen["exclude"]), chosen["security_only"]) != (set(shown.exclude), shown.security_only):
         raise Conflict("You changed the exclusions. Repeat the dry run to see their effect; nothing was started.")
-    if len(completed) != seen:
+    orders = as_shown.dry_runs(tx, dry_run.id).values()
+    if sum(order.status == Status.COMPLETED for order in orders) != seen:
         raise Conflict("Another result arrived. Review the packages again; nothing was started.")
-    idle = {order.id for order in completed if not order.result_as(PatchSummary).package_count}
-    if len(idle) == len(completed):
+    if not any(map(as_shown.has_updates, orders)):
         raise Conflict("The dry run shows nothing to install.")
-    # A target whose dry run failed is kept, so that it is listed as skipped.
-    picked = {status_update.place(tx, order): order.id for order in orders if order.id not in idle}
-    defaults = {name: getattr(DRY_RUN, name) for name in preview.INHERITED_FIELDS}
-    return _proposal(batch, _carefully(replace(terms, **defaults), probe=probe), picked)
+    return _like(dry_run, {**chosen, "mode": "apply", "exclude": shown.exclude}) | {"as_shown": dry_run.id}
 
 
-def of_batch(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime) -> Review:
-    """Return the review of a batch; only for an ended dry run does it have more than the changes."""
-    shown = batches.to_response(batch, []).order
-    usual: Protect = "prefer-snapshot" if any(order.vmid for order in orders) else "none"
-    protect = usual if shown.protect == "none" else shown.protect
-    has_ended = not any(order.status in OPEN for order in orders)
-    review = Review(protect=protect, changes=review_store.changes(tx, batch.id) if has_ended else [])
-    if shown.mode != "dry-run" or not review.changes:
+def of_dry_run(tx: Tx, dry_run: Rollout, orders: Mapping[TargetId, StoredOrder], now: datetime) -> Review:
+    """Return the review of a dry run; it has no changes until that has ended."""
+    work: safeguards.Work = "guests" if any(order.vmid for order in orders.values()) else "nodes"
+    usual, chosen = safeguards.defaults(installs=True, work=work).policy.protect, dry_run.request.policy.protect
+    due = {place: order for place, order in orders.items() if as_shown.has_updates(order)}
+    changes = review_store.changes(tx, [order.id for order in due.values()]) if dry_run.state in FINAL_STATES else []
+    review = Review(protect=usual if chosen == "none" else chosen, changes=changes)
+    if not changes:
         return review
-    due = {
-        status_update.place(tx, order): order
-        for order in orders
-        if order.status == Status.COMPLETED and order.result_as(PatchSummary).package_count
-    }
     # It names no package, since a patch that names a held one is refused.
-    terms = _carefully(replace(shown, protect=protect, only=[], expires_at=""), probe=usual != "none")
-    request, picked = _proposal(batch, terms, dict.fromkeys(due, ""))
-    operator = Person("", "", "", is_admin=False, roles={batch.team_id: "operator"})  # a viewer reads the page too
+    given = _like(dry_run, {"mode": "apply", "protect": review.protect, "only": [], "cves": []})
+    request = msgspec.convert(safeguards.rollout(given), RolloutRequest)
+    operator = Person("", "", "", is_admin=False, roles={dry_run.team_id: "operator"})  # a viewer reads the page too
     try:
-        plan = batches.plan(tx, operator, replace(request, dry=True), "", now, picked)
+        prepared = rollout_kind.prepare(tx, operator, request, now, due.__contains__)
     except (Conflict, NotFound, ValidationFailed) as error:
-        review.warnings = [error.message]
+        # Where patches are not allowed, the list is the purpose of a dry run.
+        first = error.details.get("left_out")
+        review.warnings = _not_patched([(first["name"], first["reason"])]) if first else [error.message]
+        if first and first["why"] != "refused":
+            review.changes = []
         return review
-    planned = batches.preview(plan)
-    left_out: dict[str, list[str]] = {}
-    for item in planned.skipped:
-        left_out.setdefault(f"The guest is not patched. {item.reason}", []).append(item.name)
-    review.warnings = [*warning_lines(left_out), *planned.warnings]
-    if not plan.orders and any(item.why == "refused" for item in planned.skipped):
-        return review  # where patches are not allowed, the list is the purpose of a dry run
-    _follow_plan(tx, review, plan, due)
+    plan = rollout_plan.to_response(tx, prepared.progress, prepared.plan, now)
+    names = {order.spec.name for order in due.values()}
+    review.warnings = _not_patched([(one.name, one.reason) for one in plan.skipped if one.name in names])
+    review.warnings += warning_lines(plan.warnings(brief=True))
+    _follow_plan(tx, review, prepared, due, now)
     return review
 
 
-def _follow_plan(tx: Tx, review: Review, plan: batches.Plan, dry_runs: dict[TargetId, StoredOrder]) -> None:
+def _not_patched(skipped: Sequence[tuple[str, str]]) -> list[str]:
+    names: dict[str, list[str]] = {}
+    for name, reason in skipped:
+        names.setdefault(f"The guest is not patched. {reason}", []).append(name)
+    return warning_lines(names)
+
+
+def _follow_plan(
+    tx: Tx, review: Review, prepared: rollout_kind.Prepared, dry_runs: Mapping[TargetId, StoredOrder], now: datetime
+) -> None:
     """Keep only those changes of the dry runs that the planned patches would make."""
     made: Counter[tuple[object, ...]] = Counter()
-    for target, patch in plan.orders:
-        spec = patch.request_as(PatchSpec)
+    fleet = Availability(tx, prepared.order.team_id, [], now)
+    for target in filter(None, (fleet.find(row.place) for row, _ in prepared.plan.entries)):
+        try:
+            spec = rollout_order.draft(tx, prepared.plan.request, target, "patch", "", now).request_as(PatchSpec)
+        except (Conflict, ValidationFailed) as error:
+            review.warnings += _not_patched([(target.name, error.message)])
+            continue
         reasons = {hold.name: hold.reason for hold in (*spec.held_back, *spec.holds)}
         installed = []
         for change in patch_store.changes_of(tx, dry_runs[target.place].id):
@@ -177,19 +186,16 @@ def count_skipped(tx: Tx, orders: Sequence[StoredOrder]) -> list[tuple[tuple[str
     return sorted(counts.items())
 
 
-def _carefully(dry_run: PatchTerms, *, probe: bool) -> PatchTerms:
-    """Return the patch for a dry run: its options that were set, and the careful defaults for the others."""
-    usual = asdict(DRY_RUN)
-    given = {name: value for name, value in asdict(dry_run).items() if value != usual[name]}
-    filled = msgspec.convert(careful.policy(given | {"mode": "apply", "protect": dry_run.protect}), PatchTerms)
-    return filled if probe else replace(filled, probes=dry_run.probes)
-
-
-def _terms(batch: Batch, wanted: PatchTerms) -> PatchTerms:
-    return replace(batches.to_response(batch, []).order, protect=wanted.protect, expires_at="")
-
-
-def _proposal(batch: Batch, terms: PatchTerms, picked: Picked) -> Proposal:
-    # The dry run itself has changed the known pending updates.
-    select = replace(batches.to_response(batch, []).select, updates="")
-    return Proposal(BatchRequest(order=terms, select=select, all=True, team_id=batch.team_id), picked)
+def _like(dry_run: Rollout, policy: Mapping[str, Any]) -> Json:
+    """Return a request with the selection of a dry run, and with its options that decide what it shows."""
+    request = dry_run.request
+    kept = {name: getattr(request.policy, name) for name in (*as_shown.SHOWN_OPTIONS, "start_stopped")}
+    return {
+        "name": request.name,
+        "select": asdict(request.select) | {"updates": ""},  # the dry run itself has changed the known updates
+        "exclude": asdict(request.exclude),
+        "all": True,
+        "policy": {**kept, **policy},
+        "team_id": dry_run.team_id,
+        "by_hand": True,
+    }

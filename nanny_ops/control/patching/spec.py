@@ -82,8 +82,6 @@ class PatchSpec(PatchOptions):
     #: That look may restart the services of a lost function if it begins before this Unix time, its window's end.
     remedy_until: int = 0
     client_round: ClientRound | None = None
-    #: Whether it waits for the rest of its batch, since the control plane runs in its guest.
-    last: bool = False
     #: The CVEs that have chosen its packages.
     cves: list[str] = field(default_factory=list)
     #: As in ``PatchRecord``.

@@ -17,6 +17,7 @@ from nanny_ops.control.patching.failure.withholding import ContinuingPatch
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.rollback import AutomaticRollback
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.rollouts import as_shown
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.logic import target_key
@@ -51,6 +52,8 @@ def draft(
         patch = kind(**vars(request.policy), agent_id=agent.id, vmid=vmid)
         if step == "probe":  # a guest that was excluded after its patch is still checked
             patch = replace(patch, ignore_exclusion=True)
+        elif request.as_shown:
+            patch = as_shown.bind(tx, request.as_shown, machine.place, patch)
         if patch.cves and (step == "probe" or cve.is_closed(tx, patch, machine.place, now)):
             patch = replace(patch, cves=[], mode="dry-run", protect="none")  # closed since the plan
         draft = order_service.draft_step(tx, person, "patch", agent, patch, now)

@@ -42,6 +42,8 @@ async def show_rollout(
 ) -> Response:
     """Show a rollout as rings, with its targets; with ``follow``, lead to the patch of its only target."""
     rollout = await visit.control.database.read(lambda tx: rollout_view.get(tx, visit.person, rollout_id))
+    if rollout.request.is_reviewed:
+        return visit.redirect(f"/console/dry-runs/{rollout.id}")
     listed = await rollout_api.list_rollout_targets(
         rollout_id, visit.person, visit.control, paging, state or None, ring
     )

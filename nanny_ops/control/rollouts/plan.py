@@ -17,7 +17,7 @@ from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import cve, options, safeguards
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.rollouts import canary, missed, rings_after_failure, version_forecast, window
+from nanny_ops.control.rollouts import as_shown, canary, missed, rings_after_failure, version_forecast, window
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts.forecast import Entry, Planner
@@ -136,6 +136,10 @@ def _make(
     check(tx, team_id, request)
     chosen = _choose(tx, team_id, request, start or now)
     wanted = [target for target in chosen.targets if only is None or only(target.place)]
+    if request.as_shown:
+        as_shown.check(tx, team_id, request)
+        shown = as_shown.places(tx, request.as_shown)
+        wanted = [target for target in wanted if target.place in shown]
     wanted = cve.exposed(tx, request.policy, wanted, now)
     if len(wanted) > MAX_TARGETS:
         message = f"{len(wanted)} targets match, and a rollout may have {MAX_TARGETS}; narrow the selection"
@@ -267,7 +271,7 @@ def add_latecomers(tx: Tx, progress: Progress, request: RolloutRequest, now: dat
     They join the last ordinary ring, or the current one if that has passed. ``progress`` is changed, and the caller
     saves it. A plan that somebody has agreed to gets no further targets, and neither does a retry.
     """
-    if request.approvers or request.plan_hash or progress.rings[-1].recheck is not None:
+    if request.approvers or request.plan_hash or request.as_shown or progress.rings[-1].recheck is not None:
         return False
     ring = max(rings_after_failure.last_ordinary(progress.rings), progress.ring)
     late = _latecomers(tx, progress, request, now) if not progress.rings[ring].skipped else []

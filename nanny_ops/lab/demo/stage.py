@@ -96,8 +96,8 @@ class Stage:
 
     def check_for_updates(self, select: Mapping[str, Any]) -> None:
         """Make a dry run on the selected targets. Raises MachineError."""
-        batch = self.post("/api/patch-batches", {"order": {"mode": "dry-run"}, "select": select})
-        self.wait("the check for updates", lambda: self.get(f"/api/patch-batches/{batch['id']}")["state"] == "ended")
+        rollout = self.post("/api/rollouts", {"policy": {"mode": "dry-run"}, "select": select, "by_hand": True})
+        self.wait_for_orders("the check for updates", [rollout["id"]])
 
     def _environ(self) -> dict[str, str]:
         return isolated(os.environ, self.home) | {"NANNY_URL": self.url, "NANNY_TOKEN": self.token}
@@ -218,8 +218,8 @@ def _is_reported(stage: Stage, lab: Lab) -> bool:
     if seen != set(lab.cluster.guests):
         return False
     # One agent reports all guests of the cluster, but a guest gets orders only once that of its own node has.
-    preview = {"order": {"mode": "dry-run"}, "select": {"kinds": ["lxc", "qemu"]}, "dry": True}
-    return all(one["why"] in {"stopped", "template"} for one in stage.post("/api/patch-batches", preview)["skipped"])
+    preview = {"policy": {"mode": "dry-run"}, "select": {"kinds": ["host", "lxc", "qemu"]}}
+    return all(one["why"] in {"stopped", "template"} for one in stage.post("/api/rollouts/plan", preview)["skipped"])
 
 
 def _offline_commands() -> list[str]:

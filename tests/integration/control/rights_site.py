@@ -190,7 +190,6 @@ class Site:
             "updates": lambda: {"agent_id": self.agent, "release_id": self.one("releases")},
             "prunes": lambda: {"guest_id": self.snapshot_guest(), "keep": 0, "older_than_hours": 0},
             "maintenances": lambda: {"nodes": [self.agent], "policy": DRY, **team},
-            "patch-batches": lambda: {"order": DRY, "select": terms["select"], **team},
             "rollouts": lambda: terms | {"approvers": 2},
             "windows": lambda: {
                 "name": name,
@@ -254,6 +253,7 @@ class Site:
             "restarts": lambda: self.post("orders", self.body("orders"))["id"],
             "readiness checks": lambda: self.post("orders", self.order(kind="readiness"))["id"],
             "investigations": self.investigated,
+            "dry runs": lambda: self.post("rollouts", self.body("rollouts") | {"policy": DRY, "by_hand": True})["id"],
             "patched guests": self.snapshot_guest,
             "playbook-runs": self.played,
             "jobs": self.generated,

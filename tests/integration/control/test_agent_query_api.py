@@ -82,14 +82,14 @@ def test_a_policy_that_was_changed_counts_for_the_next_order(node: Node) -> None
     assert refused.status_code == 409
 
 
-def test_a_batch_is_placed_by_the_policy_as_it_is_now(node: Node) -> None:
+def test_a_rollout_is_planned_by_the_policy_as_it_is_now(node: Node) -> None:
     until(node.told)
-    asked = {"order": {"mode": "apply"}, "select": {"agents": [node.id]}, "dry": True}
-    shown = node.operator.post("/api/patch-batches", json=asked)
-    assert (shown.status_code, shown.json()["skipped"][0]["why"]) == (200, "refused"), shown.text
+    asked = {"policy": {"mode": "apply"}, "select": {"agents": [node.id]}}
+    refused = node.operator.post("/api/rollouts/plan", json=asked)
+    assert (refused.status_code, '"refused"' in refused.text) == (422, True), refused.text
     node.policy.write_text("")
-    shown = node.operator.post("/api/patch-batches", json=asked).json()
-    assert (len(shown["targets"]), shown["skipped"]) == (1, [])
+    shown = node.operator.post("/api/rollouts/plan", json=asked).json()
+    assert ([len(ring["targets"]) for ring in shown["rings"]], shown["skipped"]) == ([1], [])
 
 
 def test_order_uses_the_stored_policy_when_the_agent_does_not_answer(node: Node) -> None:

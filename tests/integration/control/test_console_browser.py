@@ -9,6 +9,7 @@ from playwright.sync_api import Page, expect
 from nanny_ops.control.findings import tracking
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import PASSWORD, STRANGER, Server, email, enrol_by, make_server, sign_in
+from tests.support import run_tasks
 from tests.support.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, check_page, crawl, fits, violations
 from tests.support.console_site import HOSTILE, MARKUP, Reporter
 
@@ -32,7 +33,6 @@ WITHOUT_TEXTS = {
         f"/console/{name}"
         for name in (
             "account",
-            "batches",
             "cve-report",
             "cves",
             "join",
@@ -217,8 +217,8 @@ def fill_fleet(api: httpx.Client, reporter: Reporter, agent_id: str) -> list[str
     """Report and order with hostile texts; return pages that differ from the first that a link leads to."""
     name = HOSTILE[:255]
     reporter.report(now(), 2, HOSTILE, quorate=0)
-    batch = api.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()
-    good, bad = (target["operation_id"] for target in batch["targets"])
+    _, tasks = run_tasks.start(api, run_tasks.DRY_RUN, 2)
+    good, bad = (task["id"] for task in tasks)
     report = {"left": [{"name": name, "why": name[:64]}], "steps": [{"name": name[:64], "started_at": "x"}]}
     rows = [f"{package} {'9' * 200} amd64 - - - {name}" for package in ("openssl", "openssl" + name.replace(" ", ""))]
     report["installed"] = {"digest": "d", "count": len(rows), "rows": rows}

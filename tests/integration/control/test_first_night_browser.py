@@ -8,6 +8,7 @@ from playwright.sync_api import Page, expect
 
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
+from tests.support import run_tasks
 from tests.support.console import OpenConsole, check_page, confirm
 from tests.support.console_site import Reporter
 from tests.support.tiers import is_full
@@ -47,10 +48,8 @@ def test_first_schedule_can_be_set_up_and_changed_in_the_browser(plane: Server, 
         node = Reporter(agent.client)
         node.report(now(), 3)
         expect(step).to_contain_text("See the updates")
-        for target in api.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()[
-            "targets"
-        ]:
-            node.finish(target["operation_id"], "curl", "openssl")
+        for task in run_tasks.start(api, run_tasks.DRY_RUN, 3)[1]:
+            node.finish(task["id"], "curl", "openssl")
         expect(step).to_contain_text("Patch one guest")
         look_at(page, "first-steps")
         press(page, "Try it on app-1000", "link")

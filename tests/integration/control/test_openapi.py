@@ -20,7 +20,7 @@ from tests.integration.control.conftest import Server, enrol_by, make_server, si
 from tests.integration.control.old_agent import enrol_old
 
 #: Streams: schemathesis would wait for their end. test_realtime_api.py and others have them.
-WATCHED = [f"/api/{noun}/stream" for noun in ("patches/{operation_id}", "patch-batches/{batch_id}")]
+WATCHED = ["/api/patches/{operation_id}/stream"]
 WATCHED += [f"/api/{noun}/stream" for noun in ("reboots/{reboot_id}", "updates/{update_id}", "orders/{order_id}")]
 STREAMS = ["/api/realtime", "/api/proxmox/events/stream", "/api/playbook-runs/{run_id}/stream", *WATCHED]
 STREAMS += ["/api/events/{chat_id}"]

@@ -21,9 +21,7 @@ from nanny_ops.control.orders.breaker import Pause
 from nanny_ops.control.orders.capacity import Bounds
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import batches, hold_admin
-from nanny_ops.control.patching.store.batch_store import Batch
-from nanny_ops.control.patching.store.batch_store import add as add_batch
+from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.operation import Ack, Outcome, Status
@@ -179,7 +177,7 @@ def test_concurrent_failures_all_count_and_one_trial_follows_the_pause(planes: P
     assert found.failures == len(keys)
     told = planes.at_once(*(lambda tx: len(breaker.sweep(tx, Pause(3), NOW)) for _ in range(4)))
     assert sum(one for one in told if isinstance(one, int)) == 1
-    waiting = [planes.place(f"lxc:{600 + number}", batch_id="batch-1") for number in range(5)]
+    waiting = [planes.place(f"lxc:{600 + number}", parent_id="rollout-1") for number in range(5)]
     planes.at_once(*(asks(key, wide, now=NOW + pause) for key in waiting))
     assert len(running(planes, waiting)) == 1
 
@@ -218,11 +216,9 @@ def test_hold_racing_an_order_start_is_applied_or_reported_as_late(planes: Plane
         assert (package in names) is not late
 
 
-def test_batch_cancel_racing_a_result_keeps_the_real_outcome(planes: Planes) -> None:
+def test_cancel_racing_a_result_keeps_the_real_outcome(planes: Planes) -> None:
     for number in range(ROUNDS):
-        batch = Batch(f"batch-{number}", TEAM, _nothing(), [], 1, "user-1", NOW)
-        planes.one.write_now(lambda tx, batch=batch: add_batch(tx, batch))
-        key = planes.place(f"lxc:{800 + number}", batch_id=batch.id)
+        key = planes.place(f"lxc:{800 + number}")
         planes.one.write_now(asks(key, Bounds(99, 99, 99)))
 
         def finish(tx: Tx, key: str = key) -> bool:
@@ -231,12 +227,13 @@ def test_batch_cancel_racing_a_result_keeps_the_real_outcome(planes: Planes) -> 
             leases.release(tx, lifecycle.move(tx, row, Status.COMPLETED, NOW, outcome="ok"), NOW)
             return True
 
-        planes.at_once(finish, lambda tx, batch=batch: bool(batches.withdraw(tx, PERSON, batch.id, NOW)))
+        def cancel(tx: Tx, key: str = key) -> bool:
+            row = order_store.get(tx, key, "patch", [TEAM])
+            assert row is not None
+            return row.status == Status.RUNNING and bool(lifecycle.cancel(tx, row, "r", NOW))
+
+        planes.at_once(finish, cancel)
         assert (planes.row(key).status, planes.row(key).outcome) == ("completed", "ok")
-
-
-def _nothing() -> dict[str, Any]:
-    return {"order": {"mode": "apply"}, "select": {}, "exclude": {}}
 
 
 def _shared_storage(planes: Planes, homes: dict[int, HostAgent]) -> None:

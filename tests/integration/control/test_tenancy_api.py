@@ -207,7 +207,6 @@ def team(
         "user_id": member(admin, team_id),
         "report_id": created(person, "/api/play-reports", PLAYED)["id"],
         **snapshots.make(server, team_id, agent.id),
-        "batch_id": created(person, "/api/patch-batches", {"order": {"mode": "dry-run"}, "all": True})["id"],
     }
     for noun in ("clusters", "nodes", "guests", "storages", "tasks"):
         made.ids[noun] = person.get(f"/api/proxmox/{noun}").json()["items"][0]["id"]

@@ -247,27 +247,6 @@ def test_streams_per_user_are_limited(server: Server, enrol: Enrol, admin: httpx
     until(is_let_in)
 
 
-def test_a_batch_and_a_reboot_are_followed(server: Server, enrol: Enrol, operator: httpx.Client) -> None:
-    agents = [enrol(platform="debian") for _ in range(2)]
-    asked = {"order": {"mode": "apply"}, "select": {"kinds": ["host"], "agents": [one.id for one in agents]}}
-    batch = operator.post("/api/patch-batches", json=asked).json()
-    orders = {one["agent_id"]: one["operation_id"] for one in batch["targets"]}
-    assert len(orders) == 2
-    with reader(server, operator, f"/api/patch-batches/{batch['id']}/stream").open() as stream:
-        found = [stream.next() for _ in orders]
-        for number, agent in enumerate(agents):
-            begin(agent, orders[agent.id])
-            prints(agent, orders[agent.id], 0, f"I am {number}\n")
-        for number, agent in enumerate(agents):
-            deliver(agent, orders[agent.id], f"I am {number}\n".encode()).raise_for_status()
-        found += until_end(stream)
-    for number, agent in enumerate(agents):
-        mine = [event for event in found[:-1] if event.data["operation_id"] == orders[agent.id]]
-        assert told(mine) == ["pending", "delivered", "running", "completed"]
-        assert printed(mine) == f"I am {number}\n".encode()
-    assert found[-1].data == {"id": batch["id"], "summary": {"nothing_to_do": 2}}
-
-
 def test_cancelled_order_streams_until_the_agent_reports_its_result(
     server: Server, enrol: Enrol, operator: httpx.Client
 ) -> None:

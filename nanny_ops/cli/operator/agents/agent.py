@@ -181,7 +181,7 @@ def update(
 
 @app.command("resume")
 def resume(agent: Name) -> None:
-    """Resume batches on a node that was paused after repeated failures."""
+    """Resume rollouts on a node that was paused after repeated failures."""
     with connect() as client:
         resumed = client.resume_agent(find_agent(client, agent)["agent_id"])
     typer.echo(f"{resumed['hostname']} ({resumed['agent_id']}) is resumed.")

@@ -30,7 +30,7 @@ def exclude(
 ) -> None:
     """Exclude guests from patching.
 
-    Schedules, rollouts and batches skip an excluded guest, even if they have already started.
+    Schedules and rollouts skip an excluded guest, even if they have already started.
     The tag no-patch in Proxmox VE has the same effect.
     """
     if lifetime and until:

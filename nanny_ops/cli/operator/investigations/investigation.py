@@ -111,7 +111,7 @@ def approve(
     investigation: InvestigationId,
     number: Annotated[int, typer.Argument(metavar="ACTION", min=1, help="The number of a proposed action.")],
     careful: Annotated[
-        bool, typer.Option("--careful", help="Let a guest's patch restart services that use replaced files.")
+        bool, typer.Option("--careful", help="Patch with the default safeguards, as without this option.")
     ] = False,
     yes: Yes = False,
     watch: Annotated[

@@ -92,8 +92,8 @@ def run(
 def list_orders(
     kind: Annotated[str, choice(get_args(AnyKind), "Only this kind", "--kind")] = "",
     agent: Annotated[str, typer.Option(help="Only for this agent: id or host name.")] = "",
-    batch: Annotated[
-        str, typer.Option(help="Only the tasks of this batch.", callback=prefix_callback("patch-batches"))
+    rollout: Annotated[
+        str, typer.Option(help="Only the tasks of this rollout.", callback=prefix_callback("rollouts"))
     ] = "",
     status: OrderStatus = "",
     outcome: Annotated[
@@ -104,7 +104,7 @@ def list_orders(
 ) -> None:
     """List the tasks of nanny-ops, such as patches and reboots, newest first."""
     with connect() as client:
-        filters = {"kind": kind, "parent_id": batch, "status": status, "outcome": outcome}
+        filters = {"kind": kind, "parent_id": rollout, "status": status, "outcome": outcome}
         filters["agent_id"] = find_agent(client, agent)["agent_id"] if agent else ""
         show_orders(client, client.orders(limit, **filters), as_json=as_json)
 

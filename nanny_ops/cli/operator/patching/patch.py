@@ -7,7 +7,7 @@ from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_batch, patch_downgrade, patch_now
+from nanny_ops.cli.operator.patching import patch_downgrade, patch_now
 from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
@@ -28,7 +28,6 @@ app = Noun(
 )
 app.command("now")(patch_now.now)
 app.command(patch_downgrade.VERB)(patch_downgrade.downgrade)
-app.add_typer(patch_batch.app, name="batch")
 COLUMNS: dict[str, Column] = {
     "order": "id",
     "mode": "mode",

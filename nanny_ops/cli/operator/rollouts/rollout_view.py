@@ -8,7 +8,7 @@ from typing import Any
 
 import typer
 
-from nanny_ops.cli.operator.patching.patch_batch import (
+from nanny_ops.cli.operator.rollouts.totals import (
     SKIPPED,
     format_counts,
     repair_note,

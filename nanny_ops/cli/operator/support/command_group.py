@@ -36,7 +36,6 @@ PLURALS = {
     "nanny-ops finding list": "problems",
     "nanny-ops node patch list": "maintenances",
     "nanny-ops patch list": "patch tasks",
-    "nanny-ops patch batch list": "batches",
     "nanny-ops schedule runs": "runs",
     "nanny-ops play list": "reports of plays",
     "nanny-ops playbook runs": "runs",

@@ -35,7 +35,6 @@ CLUSTER = Source("/api/proxmox/clusters", ("cluster_name",), ("status",))
 STORAGE = Source("/api/proxmox/storages", ("name",), ("kind", "node"))
 ORDER = Source("/api/orders", ("id",), ("kind", "target", "outcome", "status", "created_at"), "id")
 PATCH = Source("/api/patches", ("id",), ("mode", "target", "outcome", "status", "created_at"), "id")
-BATCH = Source("/api/patch-batches", ("id",), ("state", "created_at"))
 RELEASE = Source("/api/releases", ("id",), ("version", "created_at"))
 SCRIPT = Source("/api/scripts", ("id", "name"), ("name", "created_at"))
 PLAYBOOK = Source("/api/playbooks", ("name",), ("description",))
@@ -69,7 +68,6 @@ ARGUMENTS: Mapping[str, Source] = {
     "task name": Source("/api/proxmox/tasks", ("id",), ("kind", "about", "node", "started_at")),
     **dict.fromkeys(("task order", "task"), ORDER),
     "patch order": PATCH,
-    "batch": BATCH,
     **dict.fromkeys(("target", "guest", "patch names"), GUEST),
     "nodes": NODE,
     "schedule": SCHEDULE,

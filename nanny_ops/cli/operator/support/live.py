@@ -18,7 +18,7 @@ from nanny_ops.protocol.logic.progress import FOR_PROGRAMS, Meter
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP
 
-#: Maximum characters kept of an unfinished line, maximum bars shown for a batch, and the shell's exit code for Ctrl-C.
+#: Maximum characters kept of an unfinished line, maximum bars shown, and the shell's exit code for Ctrl-C.
 MAX_LINE, BARS, INTERRUPTED = 16 * 1024, 8, 130
 Stream = Callable[[Callable[[str, float], None]], Iterable[tuple[str, dict[str, Any]]]]
 

@@ -17,7 +17,6 @@ FULL_ID = re.compile(rf"{UUID.pattern}|.+-[0-9a-f]{{16}}|[0-9a-f]{{32}}")
 #: The list route of each kind, by the first word of its ids.
 LISTS = {
     "patch": "patches",
-    "batch": "patch-batches",
     "reboot": "reboots",
     "rollout": "rollouts",
     "maintenance": "maintenances",

@@ -1,4 +1,4 @@
-"""Server-sent event streams that follow an order, a batch or a playbook run.
+"""Server-sent event streams that follow an order or a playbook run.
 
 A reader costs only its position in the event log and one chunk of output: events are read from the log no faster than
 the reader consumes them.
@@ -36,14 +36,14 @@ from nanny_ops.protocol.watch import CLOSED, END, JobSteps, WatchClosed
 
 router = Router(tags=["watch"])
 #: Seconds after which the log is polled without a wake-up (as when a target is released); and the minimum time between
-#: two reads, for a batch and for a single order.
-POLL_INTERVAL, MIN_BATCH_INTERVAL, MIN_INTERVAL = 2.0, 1.0, 0.25
+#: two reads.
+POLL_INTERVAL, MIN_INTERVAL = 2.0, 0.25
 #: A text that is no position means the beginning.
 LastId = Annotated[str | None, Header(max_length=8 * 1024)]
 ANSWERS: dict[int | str, dict[str, Any]] = {
     **STREAM,
     204: {"description": "Last-Event-ID is that of the event `end`: there is nothing more to come"},
-    404: {"description": "No such order, batch or run"},
+    404: {"description": "No such order or run"},
     429: {"description": f"More than {PER_PERSON} streams of one user"},
 }
 
@@ -75,12 +75,6 @@ async def stream_patch(operation_id: str, follower: AsFollower) -> Response:
     With Last-Event-ID it resumes after that event. Output is sent to operators of the team and to the order's author.
     """
     return await follow(follower, "patch", operation_id)
-
-
-@router.get("/api/patch-batches/{batch_id}/stream", response_class=Response, responses=ANSWERS)
-async def stream_patch_batch(batch_id: str, follower: AsFollower) -> Response:
-    """Follow all orders of a batch."""
-    return await follow(follower, "batch", batch_id)
 
 
 @router.get("/api/reboots/{reboot_id}/stream", response_class=Response, responses=ANSWERS)
@@ -127,7 +121,7 @@ async def report_steps(operation_id: str, body: JobSteps, agent: AsAgent, contro
 
 
 async def follow(follower: Follower, noun: Noun, key: str) -> Response:
-    """Return the event stream of one order, batch or run. Raises NotFound, RateLimited."""
+    """Return the event stream of one order or run. Raises NotFound, RateLimited."""
     control, person = follower.control, follower.person
     position = position_of(follower.last_event_id) or 0
     position = 0 if position > PAST_END else position  # no event has such a number
@@ -181,8 +175,7 @@ class WatchResponse(LogResponse):
 
     async def _pause(self, stream: Stream, send: Send, began: float) -> None:
         """Wait for new events; send heartbeats meanwhile."""
-        interval = MIN_BATCH_INTERVAL if self._noun == "batch" else MIN_INTERVAL
-        await asyncio.sleep(max(0.0, began + interval - self._tick()))
+        await asyncio.sleep(max(0.0, began + MIN_INTERVAL - self._tick()))
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(max(0.0, began + POLL_INTERVAL - self._tick())):
                 await stream.ready.wait()

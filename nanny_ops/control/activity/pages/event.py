@@ -18,7 +18,6 @@ router = make_router()
 PAGES = {
     "lxc": "guests",
     "qemu": "guests",
-    "batch": "batches",
     "rollout": "rollouts",
     "schedule": "schedules",
     "maintenance": "maintenances",

@@ -47,7 +47,6 @@ UNMOVED_TABLES = frozenset(
         "messages",
         "notification_targets",
         "offered_versions",
-        "patch_batches",
         "play_reports",
         "releases",
         "rollout_targets",
@@ -122,10 +121,8 @@ def move(tx: Tx, agent_ids: Collection[str], cluster_pk: str | None, old: str, n
     _reassign_orders(tx, agent_ids)
     _move_events(tx, agent_ids, scopes, old, new)
     chosen = {name: _owned_by(table, agent_ids, scopes) for name, table in METADATA.tables.items()}
-    # The batch or parent of an order stays with the old team, which must not see later events of the moved orders.
-    tx.connection.execute(
-        update(operations).where(operations.c.agent_id.in_(agent_ids)).values(batch_id=None, parent_id=None)
-    )
+    # The parent of an order stays with the old team, which must not see later events of the moved orders.
+    tx.connection.execute(update(operations).where(operations.c.agent_id.in_(agent_ids)).values(parent_id=None))
     for name, own in chosen.items():
         if own is not None:
             table = METADATA.tables[name]

@@ -103,7 +103,7 @@ async def confirm_agent(agent_id: str, person: AsPerson, control: Control) -> wi
 
 @router.post("/api/agents/{agent_id}/resume", responses=UNKNOWN)
 async def resume_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
-    """Resume a node that was paused after repeated failures, so that its tasks of batches continue. Needs operator."""
+    """Resume a node that was paused after repeated failures, so that its tasks of rollouts continue. Needs operator."""
     found = await control.database.write(
         lambda tx: _shown(tx, [breaker.resume(tx, person, agent_id, control.clock())], control)
     )

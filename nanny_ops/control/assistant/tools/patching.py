@@ -13,6 +13,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from msgspec import convert, to_builtins
 from pydantic import Field
 
+from nanny_ops.control.accounts import request_key
 from nanny_ops.control.assistant import free_time, start_time
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.price_list import PriceList
@@ -21,7 +22,8 @@ from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insuff
 from nanny_ops.control.assistant.tools.patched_only import is_left_alone
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
 from nanny_ops.control.fleet import missing_agent
-from nanny_ops.control.patching import batches, preview
+from nanny_ops.control.patching import preview, safeguards
+from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.store.rollout_store import Progress
@@ -31,11 +33,9 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.kept_by import REMARKS
-from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.way_back import NO_PROTECTION
-from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import BatchRequest, Select
-from nanny_ops.protocol.rollout import PlannedTarget, Ring, RolloutPlan, RolloutRequest, RolloutTerms
+from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.rollout import PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 
@@ -55,7 +55,7 @@ class Patch(Filter):
     reboot: bool = Field(default=False, description="Reboot where an update requires it, except nodes")
     always_reboot: bool = Field(default=False, description="Reboot each patched target, except nodes")
     require_snapshot: bool = Field(default=False, description="Patch only what can get a snapshot first")
-    careful: bool = Field(default=False, description="Recommended: restart services of guests that use replaced files")
+    careful: bool = Field(default=False, description="Has no effect: every patch has the default safeguards")
     when: Name = Field(default="now", description="now, tonight, saturday at 02:00, in 3 hours, or ISO 8601")
     window: Name | None = Field(default=None, description="A maintenance window to use instead of a time")
 
@@ -150,26 +150,21 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
     given: dict[str, Any] = {"mode": "apply", "only": only, "security_only": args.security_only, "dist_upgrade": whole}
     if args.require_snapshot:
         given["protect"] = "require-snapshot"
-    if targets[0].vmid:
-        given = careful.protected(given, restart_services=args.careful)
-    # msgspec leaves plain defaults to the class, and the action would then show the policy without them.
-    policy = replace(convert(given, PatchTerms))
-    is_single = len(targets) == 1 and not args.window and args.when.lower() == "now"
-    return RolloutRequest(
-        policy=policy,
-        reboot="never"
-        if targets[0].is_node
-        else "always"
-        if args.always_reboot
-        else "if-required"
-        if args.reboot
-        else "never",
-        select=_select(targets),
-        rings=[Ring(**careful.ring_by_hand(1))] if is_single else [],
-        by_hand=is_single,
+    reboot = "always" if args.always_reboot else "if-required" if args.reboot else "never"
+    return _with_safeguards(
+        policy=given if targets[0].vmid else safeguards.patch(given),  # a host has no snapshot
+        reboot="never" if targets[0].is_node else reboot,
+        select=to_builtins(_select(targets)),
+        by_hand=not args.window and args.when.lower() == "now",
         window=args.window or "",
         team_id=targets[0].team_id,
     )
+
+
+def _with_safeguards(**given: Any) -> RolloutRequest:
+    request = convert(safeguards.rollout(given), RolloutRequest)
+    # msgspec leaves plain defaults to the class, and the action would then show the request without them.
+    return replace(request, policy=replace(request.policy))
 
 
 def _add_plan(view: FleetView, proposal: _Proposal, request: RolloutRequest, targets: list[Target]) -> None:
@@ -192,8 +187,9 @@ def _groups(targets: Sequence[Target]) -> Iterator[list[Target]]:
     groups: dict[tuple[str, str | bool], list[Target]] = defaultdict(list)
     for target in targets:
         groups[target.team_id, target.scope if target.vmid else target.is_node].append(target)
+    size = patch_review.MAX_GUESTS
     for group in groups.values():
-        yield from (group[start : start + batches.MAX_TARGETS] for start in range(0, len(group), batches.MAX_TARGETS))
+        yield from (group[start : start + size] for start in range(0, len(group), size))
 
 
 def _select(targets: Sequence[Target]) -> Select:
@@ -292,7 +288,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
     )
     is_bare = all(item.protection == "none" for item in _planned(plan))
     warning = f"{NO_PROTECTION} " if is_bare else ""
-    halt = "" if request.by_hand else "; the first failure halts the rollout"
+    halt = "" if request.by_hand else "; too many failures halt the rollout"
     yield dry_run
     yield Action(
         kind="patch_apply",
@@ -333,19 +329,26 @@ def _scans(targets: Sequence[Target]) -> Iterator[Action]:
 
 
 def _start_scan(view: FleetView, action: Action, key: str) -> ActionOutcome:
-    select = convert(action.arguments["select"], Select)
-    request = BatchRequest(order=PatchTerms(mode="dry-run"), select=select, team_id=action.team_id)
-    batch = batches.place(view.tx, batches.plan(view.tx, view.person, request, key, view.now), view.now).batch
-    message = f"Started {count(batch.placed, 'dry run')} as {batch.id}; ask again when they have ended."
-    if skipped := [f"{item['name']} ({item['reason'].rstrip('.')})" for item in batch.skipped]:
+    select, policy = action.arguments["select"], {"mode": "dry-run"}
+    request = _with_safeguards(name=_run_name(key), policy=policy, select=select, team_id=action.team_id, by_hand=True)
+    try:
+        prepared = rollout_kind.prepare(view.tx, view.person, request, view.now)
+    except ValidationFailed as error:
+        message = f"No dry run was started. {rollout_plan.left_out_reason(error)}"
+        return ActionOutcome(step_id=action.step_id, status="failed", message=message)
+    result = rollout_kind.create(view.tx, prepared, view.now, request_key.read(view.person, key, request)).id
+    message = f"Started {count(len(prepared.plan.entries), 'dry run')} as {result}; ask again when they have ended."
+    if skipped := [f"{item.name} ({item.reason.rstrip('.')})" for item in prepared.plan.skipped]:
         message += f" Skipped: {join_first(skipped)}."
-    return ActionOutcome(
-        step_id=action.step_id, status="done" if batch.placed else "failed", message=message, ids=[batch.id]
-    )
+    return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[result])
+
+
+def _run_name(key: str) -> str:
+    return f"assistant-{hashlib.sha256(key.encode()).hexdigest()[:10]}"
 
 
 def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
-    name = f"assistant-{hashlib.sha256(key.encode()).hexdigest()[:10]}"
+    name = _run_name(key)
     request = replace(convert(action.arguments["request"], RolloutRequest), name=name)
     start = datetime.fromisoformat(action.arguments["start"]) if action.arguments["start"] else None
     length = timedelta(seconds=action.arguments.get("seconds", start_time.DURATION.total_seconds()))

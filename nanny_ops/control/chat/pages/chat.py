@@ -32,7 +32,6 @@ EXAMPLES = (
 )
 #: The section and the name of what an approval creates, by the prefix of its id.
 PAGES = {
-    "batch": ("batches", "batch"),
     "inv": ("investigations", "investigation"),
     "patch": ("orders", "patch"),
     "reboot": ("orders", "reboot"),

@@ -300,8 +300,7 @@ operations = Table(
     Index("ix_operations_outputs", "outputs_dropped_at", "finished_at"),
     Index("ix_operations_held_until", "held_until"),
     Index("ix_operations_asked_at", "asked_at"),
-    # The batch or else the parent order that has placed it. No foreign keys: retention may delete a parent first.
-    Column("batch_id", String(64), index=True),
+    # The parent order that has placed it. No foreign key: retention may delete a parent first.
     Column("parent_id", String(64), index=True),
     # A request repeated with the same Idempotency-Key returns the first one's operation.
     Column("request_key", String(64)),

@@ -1,26 +1,9 @@
-"""Tables around patch orders: batches, held packages, paused nodes, patch status, events of orders."""
+"""Tables around patch orders: held packages, paused nodes, patch status, events of orders."""
 
 from sqlalchemy import JSON, Boolean, Column, ForeignKey, Index, Integer, String, Table, Text, false
 
 from nanny_ops.control.db.columns import Id, Instant, Sequence, instants, metadata
 from nanny_ops.control.db.columns import team as team_column
-
-#: Orders that were placed together; ``skipped`` holds what the selection left out, with the reason.
-patch_batches = Table(
-    "patch_batches",
-    metadata,
-    Column("id", Id, primary_key=True),
-    team_column(),
-    Column("request", JSON, nullable=False),
-    Column("skipped", JSON, nullable=False),
-    Column("placed", Integer, nullable=False),
-    Column("created_by", Id, nullable=False),
-    Column("created_at", Instant, nullable=False),
-    *instants("cancelled_at"),
-    Column("request_key", String(64), index=True),
-    Column("request_digest", String(64)),
-    Index("ix_patch_batches_team_id_created_at", "team_id", "created_at"),
-)
 
 #: Packages that are held back. ``object`` is a tag, an agent's id or our id of a guest, as ``scope`` says.
 package_exceptions = Table(
@@ -71,8 +54,7 @@ upkeep = Table(
     Index("ix_upkeep_team_id", "team_id"),
 )
 
-#: Events of an order, for its followers; kept as long as the order. ``seq`` counts over all orders, so that one number
-#: is a position in a batch too.
+#: Events of an order, for its followers; kept as long as the order. ``seq`` counts over all orders.
 order_events = Table(
     "order_events",
     metadata,

@@ -33,10 +33,9 @@ LAST_OF_SUBJECTS = (
     .group_by(events.c.subject)
 )
 BOUNDS = select(select(func.min(events.c.seq)).scalar_subquery(), LAST.scalar_subquery())
-_PLACED_WITH = func.coalesce(operations.c.batch_id, operations.c.parent_id)
 CHANGED = (
     select(order_events.c.seq, order_events.c.order_id)
-    .add_columns(case((operations.c.kind == "run", operations.c.created_by), else_=_PLACED_WITH))
+    .add_columns(case((operations.c.kind == "run", operations.c.created_by), else_=operations.c.parent_id))
     .select_from(order_events.outerjoin(operations, operations.c.id == order_events.c.order_id))
     .where(order_events.c.seq > bindparam("seq"))
     .order_by(order_events.c.seq)
@@ -192,12 +191,6 @@ def outcomes_of_step(tx: Tx, order_ids: Collection[str], name: str) -> dict[str,
     return {row[0]: row[1] for row in tx.connection.execute(query)}
 
 
-def of_batch(tx: Tx, batch_id: str, seq: int, limit: int) -> list[OrderEvent]:
-    """Return events of all orders of a batch after ``seq`` in order."""
-    condition = select(operations.c.id).where(operations.c.batch_id == batch_id)
-    return _of_orders(tx, order_events.c.order_id.in_(condition), seq, limit)
-
-
 def _of_orders(tx: Tx, chosen: ColumnElement[bool], seq: int, limit: int) -> list[OrderEvent]:
     columns = [order_events.c[name] for name in ("seq", "order_id", "type", "data", "at")]
     query = select(*columns).where(chosen & (order_events.c.seq > seq)).order_by(order_events.c.seq).limit(limit)
@@ -211,7 +204,7 @@ def count_of_order(tx: Tx, order_id: str, seq: int, type_: str) -> int:
 
 
 def changed_orders(tx: Tx, seq: int, limit: int) -> list[tuple[int, str, str | None]]:
-    """Return which orders have events after ``seq``: position, order, and its batch or for a run its owner."""
+    """Return which orders have events after ``seq``: position, order, and its parent or for a run its owner."""
     return [(row[0], row[1], row[2]) for row in tx.connection.execute(CHANGED, {"seq": seq, "most": limit})]
 
 

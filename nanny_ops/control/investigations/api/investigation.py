@@ -167,14 +167,11 @@ async def approve_investigation_action(
     number: Annotated[int, Path(ge=1, le=1000)],
     person: AsPerson,
     control: Control,
-    careful: Annotated[
-        bool, Query(description="Let a guest's patch restart services that use replaced files.")
-    ] = False,
 ) -> ProposedAction:
     """Approve a proposed action, which runs if a new check confirms it; needs the role that its task needs."""
     approvals = control.investigator.approvals
     return await agent_query.place(
-        control, lambda tx: approvals.approve(tx, person, investigation_id, number, control.clock(), careful=careful)
+        control, lambda tx: approvals.approve(tx, person, investigation_id, number, control.clock())
     )
 
 

@@ -12,11 +12,10 @@ from nanny_ops.control.losses.describe.context import Context, Found, named
 from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import batches, prune
+from nanny_ops.control.patching import prune
 from nanny_ops.control.patching.downgrade import PARENT_KIND
 from nanny_ops.control.patching.failure import searches, story
 from nanny_ops.control.patching.failure.failure_history import name_of
-from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.logic import node_reboot
@@ -24,10 +23,9 @@ from nanny_ops.protocol.logic.way_back import lacks_protection
 from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, Loss
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, AnyKind, Status
-from nanny_ops.protocol.patch_batch import BatchRequest
 from nanny_ops.protocol.prune import PruneRequest
 from nanny_ops.protocol.reboot import RebootRequest
-from nanny_ops.protocol.rollout import RolloutRequest
+from nanny_ops.protocol.rollout import MAX_TARGETS, RolloutRequest
 from nanny_ops.protocol.text.plural import counted
 
 #: The code of the loss by a reboot.
@@ -95,15 +93,6 @@ def rebooted_node(context: Context) -> tuple[Agent, bool] | None:
     return (agent, request.force) if target.vmid is None and agent.cluster_pk else None
 
 
-def place_batch(context: Context) -> Found:
-    """Describe a batch that patches without a way back."""
-    request = replace(context.body(BatchRequest), dry=True)
-    if lacks_protection(request.order.mode, request.order.protect):
-        planned = batches.plan(context.tx, context.person, request, "", context.now)
-        if names := sorted(target.name for target, _ in planned.orders):
-            yield _unprotected(names)
-
-
 def start_rollout(context: Context) -> Found:
     """Describe a rollout that patches without a way back."""
     request = context.body(RolloutRequest)
@@ -154,25 +143,12 @@ def cancel(context: Context, key: str) -> Found:
     yield Loss(code="work", text=text, names=[order.id], final=has_started, asks=has_started)
 
 
-def cancel_batch(context: Context, key: str) -> Found:
-    """Describe the cancelling of a batch."""
-    batch = batches.visible(context.tx, context.person, key)
-    context.person.require(batch.team_id, "operator", "patch")
-    if orders := batch_store.open_orders(context.tx, batch.id, batches.MAX_TARGETS):
-        names = sorted(order.spec.name or order.target for order in orders)
-        running = sum(order.status == Status.RUNNING for order in orders)
-        text = f"The open tasks for {named(names, 'target')} are cancelled."
-        if running:
-            text += f" {counted(running, 'task has', 'tasks have')} started; updates that are already installed stay."
-        yield Loss(code="work", text=text, names=names, final=bool(running), asks=bool(running))
-
-
 def cut_rollout(context: Context, key: str, action: str) -> Found:
     """Describe the end of a rollout, or of its present ring."""
     rollout = rollout_view.get(context.tx, context.person, _order(context, key).id)
     if action not in rollout.actions:
         return
-    left, _ = rollout_store.target_page(context.tx, rollout.id, batches.MAX_TARGETS, 0, "pending", None)
+    left, _ = rollout_store.target_page(context.tx, rollout.id, MAX_TARGETS, 0, "pending", None)
     text = f"The rollout {rollout.name or rollout.id} ends"
     if action == "skip-ring":
         left = [target for target in left if target.ring == rollout.ring]

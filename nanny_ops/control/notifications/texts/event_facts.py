@@ -35,7 +35,6 @@ _PAGES = {
     "rollout": "rollouts",
     "maintenance": "maintenances",
     "schedule": "schedules",
-    "batch": "batches",
     "playbook-run": "playbook-runs",
 }
 

@@ -246,10 +246,12 @@ async def list_all(
     paging: Paging,
     filters: AnyFilters,
     kind: AnyKind | None = None,
-    parent_id: Annotated[str | None, Query(max_length=64, description="Only tasks of this batch")] = None,
+    parent_id: Annotated[
+        str | None, Query(max_length=64, description="Only the tasks of this rollout or other parent")
+    ] = None,
 ) -> Listed[Order]:
     """List tasks of all kinds, newest first; all filters must match."""
-    given = {**filters, **({"batch_id": parent_id.lower()} if parent_id else {})}
+    given = {**filters, **({"parent_id": parent_id.lower()} if parent_id else {})}
     found, total = await control.database.read(
         lambda tx: order_store.page(tx, kind, person.teams, paging.limit, paging.offset, **given)
     )

@@ -121,7 +121,7 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
     def read(tx: Tx) -> dict[str, Any]:
         (row,) = order_history.with_names(tx, [order])
         detail = target_record.patch_in_detail(tx, order, visit.now) if order.kind == "patch" else None
-        common: dict[str, Any] = {"row": row, "patch": detail, "is_by_hand": _is_by_hand(tx, order)}
+        common: dict[str, Any] = {"row": row, "patch": detail, **_of_parent(tx, order)}
         if detail is None:
             return common | {"left": [], "head": None}
         head = patch_result.read(tx, visit.person, order, detail, visit.now)
@@ -133,10 +133,11 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
     return visit.render("order.html", **values, progress=progress, failure=failure)
 
 
-def _is_by_hand(tx: Tx, order: StoredOrder) -> bool:
-    """Return whether an order belongs to the patch of one guest, whose rollout has no page of its own."""
+def _of_parent(tx: Tx, order: StoredOrder) -> dict[str, bool]:
+    """Return whether an order belongs to a patch by hand, and whether that is a dry run, which has a review page."""
     parent = order_store.find(tx, order.parent_id) if order.parent_id else None
-    return parent is not None and parent.kind == "rollout" and request_of(parent).by_hand
+    request = request_of(parent) if parent is not None and parent.kind == "rollout" else None
+    return {"is_by_hand": bool(request and request.by_hand), "is_reviewed": bool(request and request.is_reviewed)}
 
 
 @router.get("/orders/{order_id}/packages.csv")

@@ -61,7 +61,7 @@ class CommonSpec:
     action: str = ""
     timeout_seconds: int = 0
     args: list[str] = field(default_factory=list)
-    #: What its batch or parent calls the target, the target's node, and how long the parent expects it to run.
+    #: What its parent calls the target, the target's node, and how long the parent expects it to run.
     name: str = ""
     node: str = ""
     estimate_seconds: int = 0
@@ -119,8 +119,7 @@ class StoredOrder:
     asked_at: datetime | None = None
     request_key: str | None = None
     request_digest: str | None = None
-    #: The batch, or else the parent order, that has placed it.
-    batch_id: str | None = None
+    #: The parent order that has placed it.
     parent_id: str | None = None
     outputs_dropped_at: datetime | None = None
     #: Of a patch that has ended; read it with ``patching.verdict.of``.
@@ -130,11 +129,6 @@ class StoredOrder:
     def spec(self) -> CommonSpec:
         """Return the fields of the request that do not depend on the kind."""
         return self.request_as(CommonSpec)
-
-    @property
-    def placed_with(self) -> str:
-        """Return the ID of its batch or its parent, which the API shows in one field; empty if it has neither."""
-        return self.batch_id or self.parent_id or ""
 
     @property
     def receipt(self) -> str | None:
@@ -233,18 +227,13 @@ def by_request_key(tx: Tx, key: str, since: datetime) -> StoredOrder | None:
     return _order(tx.connection.execute(BY_REQUEST_KEY, {"key": key, "since": since}).first())
 
 
-def placed_with(ids: Collection[str]) -> ColumnElement[bool]:
-    """Return the condition for the orders of these batches or parents."""
-    return operations.c.batch_id.in_(ids) | operations.c.parent_id.in_(ids)
-
-
 def page(
     tx: Tx, kind: str | None, teams: Collection[str], limit: int, offset: int, **filters: Any
 ) -> tuple[list[StoredOrder], int]:
     """Return a page of one kind or of all, newest first, and how many there are.
 
-    Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough, and
-    ``batch_id`` may also name a parent, as in the API. ``vmid`` stands for the guest that has it now.
+    Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough.
+    ``vmid`` stands for the guest that has it now.
     """
     chosen: ColumnElement[bool] = operations.c.team_id.in_(teams)
     if kind is not None:
@@ -252,8 +241,6 @@ def page(
     if typed := filters.pop("id", "").lower():
         prefixes = ["", *(f"{ID_PREFIXES.get(name, name)}-" for name in ([kind] if kind else get_args(AnyKind)))]
         chosen &= or_(*(operations.c.id.startswith(f"{prefix}{typed}", autoescape=True) for prefix in prefixes))
-    if key := filters.pop("batch_id", ""):
-        chosen &= placed_with([key])
     if (vmid := filters.pop("vmid", None)) is not None:
         chosen &= guest_orders.of_vmid(vmid)
     for name, value in filters.items():

@@ -10,7 +10,6 @@ from nanny_ops.control.db.columns import metadata
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations, package_changes, patch_reports
 from nanny_ops.control.db.tables.corpus import corpus_documents
-from nanny_ops.control.db.tables.patch import patch_batches
 from nanny_ops.control.db.tables.plane import output_pieces
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.tables.thread import runs
@@ -47,7 +46,7 @@ def mark_outputs_dropped(tx: Tx, ids: Collection[str], now: datetime) -> None:
 def old(tx: Tx, before: datetime, now: datetime, limit: int) -> list[str]:
     """Return orders that ended before an instant and to which nothing refers any more, oldest first.
 
-    The orders of a batch or parent are deleted when all of them are old, so that its summary stays correct. Playbook
+    The orders of a parent are deleted when all of them are old, so that its summary stays correct. Playbook
     runs have retention settings of their own.
     """
     other = operations.alias("other")
@@ -56,8 +55,7 @@ def old(tx: Tx, before: datetime, now: datetime, limit: int) -> list[str]:
     chosen = operations.c.status.not_in(OPEN) & (operations.c.finished_at < before)
     chosen &= operations.c.kind != "playbook"
     chosen &= or_(operations.c.held_until.is_(None), operations.c.held_until < now)
-    for name in ("batch_id", "parent_id"):
-        chosen &= ~exists().where((other.c[name] == operations.c[name]) & is_recent)
+    chosen &= ~exists().where((other.c.parent_id == operations.c.parent_id) & is_recent)
     for column in _references():
         # Packages are many and looked up by their index; the other tables are short, and read once.
         looked_up = ~exists().where(column == operations.c.id)
@@ -79,15 +77,6 @@ def drop(tx: Tx, ids: Collection[str]) -> None:
         tx.connection.execute(delete(table).where(table.c.operation_id.in_(ids)))
     event_store.delete_for_orders(tx, ids)
     tx.connection.execute(delete(operations).where(operations.c.id.in_(ids)))
-
-
-def drop_batches(tx: Tx, before: datetime, limit: int) -> int:
-    """Drop batches that were placed before an instant and have no orders any more; return how many."""
-    empty = ~exists().where(operations.c.batch_id == patch_batches.c.id)
-    oldest = select(patch_batches.c.id).where((patch_batches.c.created_at < before) & empty)
-    found = list(tx.connection.execute(oldest.order_by(patch_batches.c.created_at).limit(limit)).scalars())
-    tx.connection.execute(delete(patch_batches).where(patch_batches.c.id.in_(found)))
-    return len(found)
 
 
 def _references() -> Iterator[Column[Any]]:

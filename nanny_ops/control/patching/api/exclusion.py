@@ -40,7 +40,7 @@ async def exclude_guest(
     control: Control,
     body: Annotated[NewExclusion | None, Body(openapi_examples=EXAMPLES)] = None,
 ) -> GuestExclusion:
-    """Leave a guest alone: no schedule, rollout or batch patches it, also if it is planned. Needs the role operator."""
+    """Leave a guest alone: no schedule or rollout patches it, also if it is planned. Needs the role operator."""
     now = control.clock()
 
     def write(tx: Tx) -> tuple[Guest, str]:

@@ -1,6 +1,5 @@
 """The conditions that results and totals carry, since a patch can succeed on a guest that is broken."""
 
-from collections.abc import Iterable
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
@@ -24,12 +23,6 @@ def condition_of(tx: Tx, order: StoredOrder) -> Condition:
 def places(tx: Tx, team_id: str, ended_at: datetime | None = None) -> set[TargetId]:
     """Return the targets that need repair, without those that broke only after some work had ended."""
     return {place for place, own in condition.of_team(tx, team_id).items() if _was_broken(own, ended_at)}
-
-
-def names(tx: Tx, orders: Iterable[StoredOrder]) -> list[str]:
-    """Return the names of the targets that the orders of a batch have left in need of repair."""
-    broken = [order for order in orders if _was_broken(condition_of(tx, order), order.finished_at)]
-    return [order.spec.name or order.target for order in broken]
 
 
 def despite_success(tx: Tx, order: StoredOrder) -> bool:

@@ -51,7 +51,7 @@ def apply(tx: Tx, team_id: str, place: TargetId, spec: PatchSpec, now: datetime)
 
 
 def refresh(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
-    """Return a patch that also leaves the packages which have broken another target while it waited, as in a batch."""
+    """Return a patch that also leaves the packages which have broken another target while it waited."""
     spec = order.request_as(PatchSpec)
     applied = apply(tx, order.team_id, status_update.place(tx, order), spec, now)
     fresh = replace(spec, held_back=applied.held_back, pins=applied.pins)
@@ -97,7 +97,7 @@ def _of_packages(suspects: Suspects, place: TargetId, spec: PatchSpec) -> list[H
     versions = suspects.packages(place)
     own = suspects.of(place)
     # A patch that asks only for a held package is refused, and would so never have had its one run without it.
-    # After a failed patch the refusal stands, or a batch would break one target after the other.
+    # After a failed patch the refusal stands, or a rollout would break one target after the other.
     once = suspects.held_once & suspects.regressed
     asked = {one for one in once.difference(own.held) if first_match(one[0], spec.only)}
     versions = [version for version in versions if version not in asked]

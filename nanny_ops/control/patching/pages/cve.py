@@ -1,6 +1,6 @@
 """Fix a CVE: a rollout with the default safeguards, of the exposed targets and the packages that close it."""
 
-from typing import Annotated, Any
+from typing import Annotated
 
 from fastapi import Form, Response
 
@@ -10,7 +10,7 @@ from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.cve import normalize
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.rollout import RolloutPlan
+from nanny_ops.protocol.rollout import RebootRule, RolloutPlan
 
 router = make_router("/console/cves/{cve_id}/fix")
 Text = Annotated[str, Form(max_length=64)]
@@ -49,13 +49,12 @@ async def fix_cve(visit: AsVisit, cve_id: str, team_id: Text = "", key: Text = "
 
 async def _plan(visit: Visit, cve: str, team_id: str) -> RolloutPlan:
     """Plan the rollout; with a host it reboots nothing, since that would stop the host's guests."""
-    plan = await rollout_api.plan_rollout(_request(cve, team_id), visit.person, visit.control)
+    plan = await rollout_api.plan_rollout(_request(cve, team_id, reboot="if-required"), visit.person, visit.control)
     if plan.has_host():
         return await rollout_api.plan_rollout(_request(cve, team_id, reboot="never"), visit.person, visit.control)
     return plan
 
 
-def _request(cve: str, team_id: str, **more: Any) -> rollout_api.RolloutOrder:
-    policy = {"mode": "apply", "cves": [cve]}
-    values = {"name": cve, "team_id": team_id, "select": {"kinds": ["host", "lxc", "qemu"]}, "policy": policy}
-    return parse(rollout_api.RolloutOrder, values | {"reboot": "if-required"} | more)
+def _request(cve: str, team_id: str, *, reboot: RebootRule) -> rollout_api.RolloutOrder:
+    values = {"name": cve, "team_id": team_id, "select": {"kinds": ["host", "lxc", "qemu"]}, "reboot": reboot}
+    return parse(rollout_api.RolloutOrder, values | {"policy": {"mode": "apply", "cves": [cve]}})

@@ -1,4 +1,4 @@
-"""Patch guests with the careful defaults. It is a rollout, since only a rollout reboots where required."""
+"""Patch the guests that a person has chosen, in a rollout with the default safeguards."""
 
 from collections.abc import Sequence
 from typing import Annotated, Any
@@ -7,8 +7,7 @@ from fastapi import Form, Query, Response
 from pydantic import BaseModel, Field
 
 from nanny_ops.control.applications import query as image_query
-from nanny_ops.control.console import directory, terms
-from nanny_ops.control.console.display import plural
+from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import split
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
@@ -25,12 +24,10 @@ from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.rollout import RebootRule, RolloutPlan
 
 router = make_router()
-#: The patch of more guests than this is called by their number.
-NAMED = 3
 Guests = Sequence[Guest | GuestSummary]
 
 
@@ -161,13 +158,11 @@ async def _find(visit: Visit, guest_id: str) -> Guest:
 
 
 def _request(guests: Guests, choice: Choice) -> rollout_api.RolloutOrder:
-    names = [guest.name[:128] if guest.name.isprintable() else str(guest.vmid) for guest in guests]
     policy = choice.model_dump(include={"rehearse", "exclude", "include_held", "security_only"})
-    policy |= {"update_images": choice.images, "run_updaters": choice.updaters}
+    policy |= {"mode": "apply", "update_images": choice.images, "run_updaters": choice.updaters}
     policy["accept_outside_data"] = choice.accept if choice.images or choice.updaters else []
-    request = careful.by_hand(names, _selection(guests), policy, reboots=True)
-    if len(guests) > 1:
-        request["name"] = plural(len(guests), "guest") if len(guests) > NAMED else terms.names(names)[:128]
+    name = patch_review.name_of([(guest.vmid, guest.name) for guest in guests])
+    request = {"name": name, "select": _selection(guests), "policy": policy, "by_hand": True}
     request |= {"team_id": guests[0].team_id, "reboot": choice.reboot, "accept_loss": choice.accept_loss}
     return parse(rollout_api.RolloutOrder, request)
 

@@ -1,4 +1,4 @@
-"""Packages to review: the pending updates of a target, and those of all orders of a batch."""
+"""Packages to review: the pending updates of a target, and those of several dry runs."""
 
 from collections.abc import Collection
 from typing import Any, NamedTuple
@@ -8,7 +8,6 @@ from sqlalchemy import case, func, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations, package_changes, packages, patch_reports
 from nanny_ops.control.patching.store.package_store import Package
-from nanny_ops.protocol.operation import Status
 
 
 class SharedChange(NamedTuple):
@@ -30,13 +29,11 @@ def waiting(tx: Tx, agent_ids: Collection[str], target: str) -> list[Package]:
     return [Package(**row._mapping) for row in tx.connection.execute(query)]
 
 
-def changes(tx: Tx, batch_id: str) -> list[SharedChange]:
-    """Return the changes of a batch's completed orders: removals, then security updates, then the others."""
+def changes(tx: Tx, order_ids: Collection[str]) -> list[SharedChange]:
+    """Return the changes of these orders: removals, then security updates, then the others."""
     columns = [package_changes.c[name] for name in SharedChange._fields[:-1]]
     query = select(*columns, func.count()).join(operations).group_by(*columns)
-    rows = tx.connection.execute(
-        query.where(operations.c.batch_id == batch_id, operations.c.status == Status.COMPLETED)
-    )
+    rows = tx.connection.execute(query.where(operations.c.id.in_(order_ids)))
     return sorted(map(SharedChange._make, rows), key=lambda row: (row.action != "remove", not row.security, row[:3]))
 
 

@@ -10,7 +10,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.control.activity import running
 from nanny_ops.control.db.database import Database
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
-from tests.support import cli_reading
+from tests.support import cli_reading, run_tasks
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
 from tests.unit.control.cost import cost_of
@@ -88,12 +88,12 @@ def test_a_single_patch_is_listed_for_its_own_team_until_it_ends(fleet: TestClie
     assert "Running tasks" not in console.get("/console").text
 
 
-def test_a_batch_is_one_task(fleet: TestClient) -> None:
-    batch = fleet.post(
-        "/api/patch-batches", json={"order": {"mode": "dry-run"}, "select": {"vmids": [100, 101]}}
-    ).json()
-    Reporter(fleet).finish(batch["targets"][0]["operation_id"], "curl")
-    assert from_api(fleet) == ["Dry run of 2 targets: 1 of 2 targets done; waiting for the next target"]
+def test_a_dry_run_of_several_guests_is_one_task(fleet: TestClient) -> None:
+    _, (first, _) = run_tasks.start(fleet, run_tasks.DRY_RUN | {"name": "webs", "select": {"vmids": [100, 101]}}, 2)
+    Reporter(fleet).finish(first["id"], "curl")
+    run_tasks.advance(fleet)
+    (task,) = from_api(fleet)
+    assert task.startswith("Dry run of webs: 1 of 2 guests done")
 
 
 def test_tasks_beyond_the_first_few_are_counted(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:

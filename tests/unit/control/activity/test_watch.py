@@ -16,8 +16,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.patching import result
 from nanny_ops.control.patching.result import OutputSize
-from nanny_ops.control.patching.store import batch_store
-from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import ResultMetadata
@@ -136,22 +134,3 @@ async def test_late_result_is_appended_after_the_expiry_event(site: Site) -> Non
     reader = site.reader(position=reader.position - 1) if reader.position < PAST_END else site.reader()
     site.deliver(placed.id, b"one\nGo on? [y/N] y\n")
     assert words(await read(reader)) == [*before[:-1], "17 y\n", "completed nothing_to_do", "{'nothing_to_do': 1}"]
-
-
-async def test_a_batch_has_one_position_for_all_its_orders(site: Site) -> None:
-    batch = Batch("batch-1", team_store.DEFAULT, {}, [], 2, "user-1", site.now)
-    site.database.write_now(lambda tx: batch_store.add(tx, batch))
-    for name, target in (("patch-1", "lxc:100"), ("patch-2", "lxc:102")):
-        site.place(name, batch_id=batch.id, target=target, vmid=int(target[4:]))
-    reader = site.reader(batch.id, "batch")
-    first = await read(reader)
-    assert [(one.record.operation_id, one.record.status) for one in first] == [  # type: ignore[union-attr]
-        ("patch-1", "pending"), ("patch-2", "pending"),
-    ]  # fmt: skip
-    for name in ("patch-2", "patch-1"):
-        site.begin(name)
-        site.deliver(name, f"I am {name}\n".encode())
-    rest = await read(reader)
-    assert [words([one])[0] for one in rest if one.name == "output"] == ["0 I am patch-2\n", "0 I am patch-1\n"]
-    assert words(rest)[-1] == "{'nothing_to_do': 2}"
-    assert await read(site.reader(batch.id, "batch", first[0].position)) == [first[1], *rest]

@@ -21,7 +21,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import package
-from nanny_ops.control.patching.store import batch_store, patch_store
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.enrollment import DeviceAuthStart
 from nanny_ops.protocol.operation import ENDED, Status
@@ -93,14 +93,13 @@ class Attic:
         file.write_text("printed")
         return file
 
-    def prune(self, **values: int) -> tuple[int, int, int]:
-        """Prune once and return how many outputs, operations and batches went."""
+    def prune(self, **values: int) -> tuple[int, int]:
+        """Prune once and return how many outputs and operations went."""
         settings = Settings(**values)
         write = self.database.write_now
         return (
             write(lambda tx: retention.delete_outputs(tx, self.outputs, settings, self.now)),
             write(lambda tx: retention.delete_operations(tx, self.outputs, settings, self.now)),
-            write(lambda tx: retention.delete_batches(tx, settings, self.now)),
         )
 
     def left(self) -> set[str]:
@@ -118,14 +117,14 @@ def attic(database: Database, tmp_path: Path, now: datetime) -> Attic:
 def test_outputs_expire_before_orders_and_open_orders_are_kept(attic: Attic) -> None:
     young, old, running = attic.add("p1", 89), attic.add("p2", 91), attic.add("p3", 900, status="running")
     ancient = attic.add("p4", 731)
-    assert attic.prune(output_retention_days=0, operation_retention_days=0) == (0, 0, 0)
-    assert attic.prune() == (2, 1, 0)
+    assert attic.prune(output_retention_days=0, operation_retention_days=0) == (0, 0)
+    assert attic.prune() == (2, 1)
     assert attic.left() == {"p1", "p2", "p3"}
     assert [file.exists() for file in (young, old, running, ancient)] == [True, False, True, False]
     assert not ancient.parent.parent.exists()
     shown = attic.database.read_now(lambda tx: patch_kind.to_response(_found(tx, "p2")))
     assert shown.outputs_dropped_at == stamp(attic.now)
-    assert attic.prune() == (0, 0, 0)
+    assert attic.prune() == (0, 0)
 
 
 def test_an_operation_to_which_something_refers_stays(attic: Attic) -> None:
@@ -150,23 +149,11 @@ def test_an_operation_to_which_something_refers_stays(attic: Attic) -> None:
     assert not columns & {"package_changes.operation_id", "patch_reports.operation_id"}
 
 
-def test_batch_orders_are_deleted_together(attic: Attic) -> None:
-    def write(tx: Tx) -> None:
-        for key, days in (("whole", 800), ("partly", 800), ("empty", 10)):
-            at = attic.now - timedelta(days=days)
-            batch_store.add(tx, batch_store.Batch(key, team_store.DEFAULT, {}, [], 2, "user-1", at))
-
-    attic.database.write_now(write)
-    for key, batch, days in (("a", "whole", 800), ("b", "whole", 799), ("c", "partly", 800), ("d", "partly", 5)):
-        attic.add(key, days, batch_id=batch)
-    assert attic.prune() == (3, 2, 1)
+def test_the_orders_of_a_parent_are_deleted_together(attic: Attic) -> None:
+    for key, parent, days in (("a", "whole", 800), ("b", "whole", 799), ("c", "partly", 800), ("d", "partly", 5)):
+        attic.add(key, days, parent_id=parent)
+    assert attic.prune() == (3, 2)
     assert attic.left() == {"c", "d"}
-    assert attic.database.read_now(
-        lambda tx: {one.id for one in batch_store.page(tx, [team_store.DEFAULT], 9, 0)[0]}
-    ) == {
-        "partly",
-        "empty",
-    }
 
 
 def _found(tx: Tx, key: str) -> StoredOrder:

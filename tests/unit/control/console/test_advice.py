@@ -48,7 +48,7 @@ def test_no_page_names_a_command_that_the_console_has(console: TestClient, fleet
     fail_a_patch(fleet, "E: broken")
     submit(console, "/console/guests/guest-100", "/console/guests/guest-100/exclude")
     fleet.post("/api/schedules", json={"name": "weekly", "time": "sat 02:00"}).raise_for_status()
-    submit(console, "/console/guests", "/console/batches", everything="true")
+    submit(console, "/console/guests", "/console/dry-runs", everything="true")
     found = pages(console)
     found |= {path: console.get(path).text for path in ("/console/reports/none", "/console/schedules/none")}
     assert len(found) > 40

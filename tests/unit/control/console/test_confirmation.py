@@ -6,6 +6,7 @@ import re
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.losses import forms as losing_forms
+from tests.support import run_tasks
 from tests.support.console_site import Reporter
 from tests.support.form_fields import confirmed, fields_of, press, question_of
 from tests.support.operator_client import click, place_patch, sign_in_as, submit
@@ -49,11 +50,13 @@ def test_questions_have_the_names(fleet: TestClient, plain_log: None) -> None:
         assert [question for question in asked if name not in question] == []
 
 
-def test_a_batch_names_its_guests(console: TestClient, fleet: TestClient) -> None:
-    batch = submit(console, "/console/guests", "/console/batches", guest="guest-100")
-    assert questions(console, batch.text) == ["The open tasks for 1 target (web1) are cancelled."]
+def test_a_dry_run_names_its_guests(console: TestClient, fleet: TestClient) -> None:
+    page = submit(console, "/console/guests", "/console/dry-runs", guest="guest-100")
+    assert questions(console, page.text) == ["The rollout web1 ends, and leaves 1 target (web1) unpatched."]
+    run_tasks.advance(fleet)
     Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "zlib")
-    assert "1 package on web1" in questions(console, console.get(batch.url).text)[0]
+    run_tasks.advance(fleet)
+    assert "1 package on web1" in questions(console, console.get(page.url).text)[0]
 
 
 def test_a_red_button_asks_even_if_no_loss_is_known(console: TestClient, fleet: TestClient) -> None:

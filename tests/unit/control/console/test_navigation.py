@@ -10,7 +10,7 @@ from tests.support.operator_client import sign_in_as
 
 
 @pytest.mark.parametrize(
-    ("path", "label"), [("/console", "Overview"), ("/console/batches/1", "Tasks"), ("/device", "Agents")]
+    ("path", "label"), [("/console", "Overview"), ("/console/dry-runs/1", "Tasks"), ("/device", "Agents")]
 )
 def test_exactly_one_navigation_entry_covers_each_path(path: str, label: str) -> None:
     assert [entry.label for entry in ENTRIES if entry.covers(path)] == [label]

@@ -135,6 +135,7 @@ def test_migration_sets_the_parent_of_rollout_and_maintenance_orders(database: D
         command.downgrade(config, "0038")
         connection.execute(text(EARLIER[0]))
         connection.execute(add, [{"id": key, "placed_with": value} for key, value in before.items()])
-        command.upgrade(config, "head")
+        command.upgrade(config, "0039")
         rows = connection.execute(text("SELECT batch_id, parent_id FROM operations ORDER BY id")).all()
+        command.upgrade(config, "head")
     assert [*map(tuple, rows)] == [("batch-1", None), (None, "rollout-1"), (None, "maintenance-1"), (None, None)]

@@ -22,7 +22,7 @@ from tests.unit.control.batch_site import PERSON, TEAM
 
 
 class Site:
-    """The batch site, whose agents remove snapshots, and time that a test lets pass."""
+    """The cluster of two nodes, whose agents remove snapshots, and time that a test lets pass."""
 
     def __init__(self, database: Database, now: datetime) -> None:
         """Build it."""

@@ -17,7 +17,7 @@ from nanny_ops.control.orders import relocation
 from nanny_ops.protocol.agents.enrollment import RegisterWithToken
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import stamp
-from tests.support import released_requests
+from tests.support import released_requests, run_tasks
 from tests.support.operator_client import EMAIL, PASSWORD, submit
 from tests.unit.control.fleet.site import Real, Site
 from tests.unit.control.patching.test_recovery import COMMON, RECORDS
@@ -86,12 +86,14 @@ class Cluster(Site):
 
     def runner(self, vmid: int) -> str | None:
         """Return the agent that gets an order for a guest."""
-        body = {"order": {"mode": "dry-run"}, "select": {"vmids": [vmid]}}
-        batch = self.api.post("/api/patch-batches", json=body)
-        orders = batch.json().get("targets", [])
-        skipped = [target["why"] for target in batch.json().get("skipped", [])]
-        assert len(orders) == 1 or skipped == ["no_agent"], batch.text
-        return orders[0]["agent_id"] if orders else None
+        body = run_tasks.DRY_RUN | {"select": {"vmids": [vmid]}}
+        plan = self.api.post("/api/rollouts/plan", json=body)
+        if plan.is_error:
+            assert '"no_agent"' in plan.text, plan.text
+            return None
+        key, (task,) = run_tasks.start(self.api, body)
+        self.api.post(f"/api/rollouts/{key}/abort").raise_for_status()
+        return task["agent_id"]
 
     def waits(self, agent_id: str) -> str:
         return self.api.get(f"/api/agents/{agent_id}").json()["duplicate_reason"]

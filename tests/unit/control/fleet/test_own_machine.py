@@ -3,10 +3,7 @@
 import pytest
 
 from nanny_ops.control.fleet import interface, own_machine
-from nanny_ops.control.patching import batches
 from nanny_ops.control.rollouts import kind as rollout_kind
-from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import BatchRequest
 from tests.fakes.simulated_fleet import SimulatedFleet, request
 from tests.unit.control.batch_site import PERSON
 from tests.unit.control.maintenance.site import Nodes
@@ -26,30 +23,22 @@ def assert_alone_and_last(sim: SimulatedFleet, name: str) -> None:
     assert max(job.end for job in sim.jobs if job not in own) <= own[0].start
 
 
-def place_batch(sim: SimulatedFleet) -> None:
-    request = BatchRequest(order=PatchTerms(mode="apply"), all=True)
-    sim.database.write_now(lambda tx: batches.place(tx, batches.plan(tx, PERSON, request, "", sim.now), sim.now))
+def patch_all(sim: SimulatedFleet) -> None:
+    sim.start(rings=[{"max_failure_percent": 100}], by_hand=True)
     sim.run()
 
 
-def test_a_batch_patches_the_guest_with_its_mac_address_last(sim: SimulatedFleet) -> None:
+def test_a_rollout_patches_the_guest_with_its_mac_address_last(sim: SimulatedFleet) -> None:
     sim.report("test", body={"net0": f"name=eth0,bridge=vmbr0,hwaddr={MAC},ip=dhcp"})
     sim.report("db", body={"description": f"The control plane has {MAC}."})
-    place_batch(sim)
+    patch_all(sim)
     assert_alone_and_last(sim, "test")
-
-
-def test_the_preview_of_a_batch_names_it(sim: SimulatedFleet) -> None:
-    sim.report("test", tags="nanny-ops")
-    request = BatchRequest(order=PatchTerms(mode="apply"), all=True)
-    shown = batches.preview(sim.database.read_now(lambda tx: batches.plan(tx, PERSON, request, "", sim.now)))
-    assert f"test: {own_machine.GUEST}" in shown.warnings
 
 
 def test_offline_agent_does_not_delay_the_control_plane_guest(sim: SimulatedFleet) -> None:
     sim.report("test", tags="nanny-ops")
     sim.silent.add("pve2")
-    place_batch(sim)
+    patch_all(sim)
     assert sim.begun()[-1] == "test"
 
 

@@ -161,7 +161,7 @@ def test_a_selection_does_not_read_the_orders_of_the_past(site: Database) -> Non
         ("paused", {"system": {"id": "debian"}}, "apply", "stopped"),
     ],
 )
-def test_batch_takes_a_vm_that_is_off_by_its_last_check(
+def test_selection_takes_a_vm_that_is_off_by_its_last_check(
     site: Database, now: datetime, status: str, checked: dict[str, Any], mode: Any, why: str
 ) -> None:
     def add(tx: Tx) -> None:

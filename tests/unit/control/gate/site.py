@@ -16,9 +16,10 @@ from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import batches
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.release_upgrades import upgrade
 from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import offline_schedule, schedule_service
 from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.scripts.signing import load_signer
@@ -26,9 +27,9 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.investigation import InvestigationRequest, ProposedAction
 from nanny_ops.protocol.patch import PatchRequest
-from nanny_ops.protocol.patch_batch import BatchRequest, PatchBatch
 from nanny_ops.protocol.release_upgrade import ReleaseUpgradeRequest
 from nanny_ops.protocol.rollout import RolloutRequest
+from nanny_ops.protocol.text.clock import TICK
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, request
 from tests.support import careful
@@ -62,10 +63,13 @@ class Site(PackagedFleet):
     def stored(self, order_id: str) -> StoredOrder:
         return self.database.read_now(lambda tx: order_service.get(tx, PERSON, order_id))
 
-    def batch(self, **fields: Any) -> PatchBatch:
-        body = msgspec.convert({"order": careful.policy({}), "all": True, **fields}, BatchRequest)
-        planned = self.database.read_now(lambda tx: batches.plan(tx, PERSON, body, "", self.now))
-        return self.database.write_now(lambda tx: batches.detail(tx, batches.place(tx, planned, self.now).batch))
+    def orders(self, *names: str) -> list[StoredOrder]:
+        """Place a single patch with the default safeguards for each machine, the oldest first."""
+        placed = []
+        for name in names:
+            placed.append(self.order(name, **safeguards.patch({"mode": "apply", **self.address(name)})))
+            self.now += TICK
+        return placed
 
     def maintain(self, state: str, seconds: int) -> None:
         """Store a maintenance that holds the cluster for a time."""
@@ -108,9 +112,6 @@ class Site(PackagedFleet):
 
         return self.database.write_now(propose_and_approve)
 
-    def by_batch(self) -> list[str]:
-        return self.batch(select=APP).warnings
-
     def by_order(self) -> list[str]:
         return order_kind.find("patch").to_response(self.order("app")).warnings
 
@@ -120,9 +121,10 @@ class Site(PackagedFleet):
             agent = order_service.get_agent(tx, PERSON, asked.agent_id)
             source = order_service.draft(tx, PERSON, "investigation", agent, asked, self.now)
             action = ProposedAction(number=1, action="patch", argument="", text="Patch it.", rule="old")
-            return Approvals(Settings(), None, None)._place(tx, PERSON, source, action, self.now, careful=True)
+            return Approvals(Settings(), None, None)._place(tx, PERSON, source, action, self.now)
 
-        return order_kind.to_order(self.stored(self.database.write_now(place))).warnings
+        key = self.database.write_now(place)
+        return list(self.database.read_now(lambda tx: rollout_view.plan(tx, PERSON, key, self.now)).warnings())
 
     def by_release_upgrade(self) -> list[str]:
         placed, _ = self.call(upgrade.place, ReleaseUpgradeRequest(**self.address("app")), "")

@@ -8,12 +8,10 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import batches
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.reboot import RebootRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.packaged_fleet import Guest
-from tests.fakes.simulated_fleet import PERSON
 from tests.unit.control.gate.site import Site
 
 pytestmark = pytest.mark.safeguard
@@ -25,19 +23,19 @@ def took_turns(site: Site, count: int) -> bool:
     return all(first.end <= second.start for first, second in pairwise(site.jobs))
 
 
-def test_a_batch_patches_partners_in_turn_and_says_why(site: Site) -> None:
+def test_single_orders_patch_partners_in_turn_and_say_why(site: Site) -> None:
     site.pair()
-    key = site.batch().id
+    placed = site.orders("app", "other")
     site.run(10)
-    shown = site.database.read_now(lambda tx: batches.detail(tx, batches.visible(tx, PERSON, key)))
-    assert shown.waiting == [f"It waits: {BUSY}"]
+    assert [site.stored(order.id).reason for order in placed] == ["", f"It waits: {BUSY}"]
     site.run(200)
     assert took_turns(site, 2)
 
 
-def test_a_batch_patches_the_nodes_of_a_cluster_in_turn(site: Site) -> None:
+def test_single_orders_patch_the_nodes_of_a_cluster_in_turn(site: Site) -> None:
     site.guests |= {"pve1": Guest({}), "pve2": Guest({})}
-    site.batch(order={"mode": "apply"}, select={"kinds": ["host"]})
+    site.order("pve1")
+    site.order("pve2")
     site.run(200)
     assert took_turns(site, 2)
 
@@ -77,21 +75,21 @@ def test_a_partner_waits_for_the_health_check_after_a_reboot(site: Site) -> None
 
 
 @pytest.mark.parametrize(("is_rolled_back", "outcome"), [(False, "earlier_failure"), (True, "nothing_to_do")])
-def test_a_batch_spares_the_partner_of_a_guest_that_it_left_broken(
+def test_a_single_order_spares_the_partner_of_a_guest_that_another_left_broken(
     site: Site, is_rolled_back: bool, outcome: str
 ) -> None:
     site.pair()
     site.guests["app"].has_snapshots = is_rolled_back
     site.publish("vim", breaks=("app",))
-    _, second = site.batch().targets
+    _, second = site.orders("app", "other")
     site.run(200)
-    assert site.stored(second.operation_id).outcome == outcome
+    assert site.stored(second.id).outcome == outcome
 
 
 def test_waiting_orders_take_no_slot_from_other_orders(site: Site) -> None:
     members = {f"db{number}": "service-db" for number in range(6)}
     site.add_cluster("d", ["pve3"], members | {"single": ""})
-    site.batch(select={"clusters": ["d"]})
+    site.orders(*members, "single")
     site.run(1)
     assert site.begun() == ["db0", "single"]
 
@@ -153,9 +151,9 @@ def test_no_order_is_placed_that_requires_the_snapshot_of_a_host(site: Site) -> 
         site.order("pve1", protect="require-snapshot")
 
 
-def test_a_batch_patches_the_guest_of_the_control_plane_last(site: Site) -> None:
+def test_a_patch_by_hand_takes_the_guest_of_the_control_plane_last(site: Site) -> None:
     site.report("app", tags="nanny-ops")
-    site.batch()
+    site.start(by_hand=True)
     site.run(200)
     assert site.begun() == ["other", "app"]
     assert site.jobs[1].start >= site.jobs[0].end

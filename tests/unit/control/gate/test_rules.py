@@ -26,8 +26,8 @@ pytestmark = pytest.mark.safeguard
 BUSY = 90
 WAYS = {
     "unattended": [Site.by_careful_schedule],
-    "named": [Site.by_rollout, Site.by_name, Site.by_assistant, Site.by_offline_schedule],
-    "single": [Site.by_batch, Site.by_order, Site.by_investigation],
+    "named": [Site.by_rollout, Site.by_name, Site.by_assistant, Site.by_investigation, Site.by_offline_schedule],
+    "single": [Site.by_order],
     "upgrade": [Site.by_release_upgrade],
 }
 

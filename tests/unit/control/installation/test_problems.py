@@ -13,6 +13,7 @@ from nanny_ops.control.installation.checks import certificates, control_plane
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.schedules import run as schedule_run
+from tests.support import run_tasks
 from tests.unit.control.fleet.site import TEAM
 from tests.unit.control.installation.conftest import Forgotten
 
@@ -87,8 +88,8 @@ def test_a_renamed_node_loses_its_old_name(home: Forgotten, name: str, shown: st
     agent_id = alone(home, name, alone(home, "attic"))
     assert home.stored_nodes()["attic"].gone_at is not None
     assert home.api.get(f"/api/agents/{agent_id}").json()["hostname"] == shown
-    body = {"order": {"mode": "dry-run"}, "select": {"agents": ["attic"], "kinds": ["lxc"]}}
-    assert [one["agent_id"] for one in home.api.post("/api/patch-batches", json=body).json()["targets"]] == [agent_id]
+    body = {"policy": {"mode": "dry-run"}, "select": {"agents": ["attic"], "kinds": ["lxc"]}}
+    assert [one["agent_id"] for one in run_tasks.start(home.api, body)[1]] == [agent_id]
 
 
 def test_a_new_name_is_no_evidence_for_a_node_of_a_cluster(home: Forgotten) -> None:

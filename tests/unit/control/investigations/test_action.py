@@ -14,12 +14,12 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import order_service, parent
 from nanny_ops.control.patching import backup_storage
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.investigation import ProposedAction
 from tests.fakes.model import machine_output
-from tests.support import released_requests
+from tests.support import released_requests, run_tasks
 from tests.unit.control.investigations.site import AGENT, Site
 
 NO_INODES = {"output": "4096 1000 900 900 500 0\n"}
@@ -53,7 +53,10 @@ class ServedSite(Site):
         key = (await self.run(self.place(**target))).id
         action = released_requests.send(self.api, "approve_action", investigation=key)
         await self.run(action["check_id"])
-        return self.api.get(f"/api/patches/{self.get(key).actions[2].order_id}").raise_for_status().json()
+        run_tasks.advance(self.api)
+        (patch,) = self.api.get("/api/patches").json()["items"]
+        assert patch["batch_id"] == self.get(key).actions[2].order_id
+        return patch
 
 
 @pytest.fixture
@@ -78,7 +81,7 @@ def approve(site: Site, person: Person, key: str, number: int) -> ProposedAction
 
 async def test_a_confirmed_action_is_ordered_once(site: Site, operator: Person) -> None:
     key = (await site.run(site.place(vmid=100))).id
-    for number, kind in enumerate(("restart", "reboot", "patch"), 1):
+    for number, kind in enumerate(("restart", "reboot"), 1):
         action = approve(site, operator, key, number)
         assert (approve(site, operator, key, number), site.orders(kind)) == (action, [])
         await site.run(action.check_id)
@@ -92,7 +95,7 @@ async def test_a_patch_that_the_released_client_approves_is_protected_and_checke
     assert patch["protect"] == "prefer-snapshot"
     assert [probe["kind"] for probe in patch["probes"]] == ["services"]
     assert patch["rollback"] == "auto"
-    assert not patch["restart_services"]
+    assert patch["restart_services"]
 
 
 @pytest.mark.parametrize(("content", "chosen"), [("backup", "nas"), ("images", "")])
@@ -106,20 +109,26 @@ async def test_an_approved_patch_may_make_a_backup_but_needs_no_storage_for_it(
     assert patch["backup_storage"] == chosen
 
 
-async def test_the_patch_of_a_host_that_the_released_client_approves_is_ordered_as_before(served: ServedSite) -> None:
+async def test_the_patch_of_a_host_that_the_released_client_approves_is_checked(served: ServedSite) -> None:
     patch = await served.approve_patch()
     assert patch["mode"] == "apply"
     assert patch["protect"] == "none"
-    assert patch["probes"] == []
+    assert [probe["kind"] for probe in patch["probes"]] == ["services"]
 
 
-async def test_a_careful_approval_adds_the_restart_of_services(site: Site, operator: Person) -> None:
-    key, approvals = (await site.run(site.place(vmid=100))).id, site.investigator.approvals
-    action = site.write(lambda tx: approvals.approve(tx, operator, key, 3, site.now, careful=True))
-    await site.run(action.check_id)
-    [placed] = site.orders("patch")
-    assert placed.request["protect"] == "prefer-snapshot"
-    assert placed.request["restart_services"]
+async def test_an_approved_patch_is_a_run_by_hand_that_reboots_nothing(site: Site, operator: Person) -> None:
+    key = (await site.run(site.place(vmid=100))).id
+    await site.run(approve(site, operator, key, 3).check_id)
+    [rollout] = site.orders("rollout")
+    assert (site.get(key).actions[2].order_id, rollout.created_by) == (rollout.id, operator.id)
+    assert (rollout.request["by_hand"], rollout.request["reboot"]) == (True, "never")
+    site.write(lambda tx: parent.advance_due(tx, site.now))
+    [patch] = site.orders("patch")
+    assert (patch.target, patch.request["protect"], patch.request["restart_services"]) == (
+        "lxc:100",
+        "prefer-snapshot",
+        True,
+    )
 
 
 async def test_a_playbook_needs_an_admin_and_runs_on_the_target_alone(site: Site, operator: Person) -> None:

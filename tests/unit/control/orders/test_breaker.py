@@ -1,4 +1,4 @@
-"""A node that fails again and again rests: batches wait, single orders do not, and one trial ends it."""
+"""A node that fails again and again rests: rollouts wait, single orders do not, and one trial ends it."""
 
 import shutil
 from collections.abc import Iterator
@@ -30,10 +30,10 @@ def plane(tmp_path: Path, empty_store: Path, now: datetime) -> Iterator[Plane]:
     database.close()
 
 
-def batched(plane: Plane, number: int) -> str:
-    """Place an order of a batch on the node that stands alone."""
+def of_rollout(plane: Plane, number: int) -> str:
+    """Place an order of a rollout on the node that stands alone."""
     placed = plane.place(FAR, f"lxc:{number}")
-    plane.database.write_now(lambda tx: order_store.change(tx, placed, batch_id="batch-1"))
+    plane.database.write_now(lambda tx: order_store.change(tx, placed, parent_id="rollout-1"))
     return placed
 
 
@@ -48,10 +48,10 @@ def fail(plane: Plane, outcome: Outcome = Outcome.AGENT_ERROR) -> None:
     )
 
 
-def test_after_failures_in_a_row_batches_wait_and_single_orders_do_not(plane: Plane) -> None:
+def test_after_failures_in_a_row_rollouts_wait_and_single_orders_do_not(plane: Plane) -> None:
     for _ in range(2):
         fail(plane)
-    waiting = batched(plane, 1)
+    waiting = of_rollout(plane, 1)
     fail(plane)
     assert not began(plane, waiting, FAR)
     assert "failed 3 times in a row, most recently with agent_error: r; the node is paused" in plane.row(waiting).reason
@@ -62,13 +62,13 @@ def test_after_failures_in_a_row_batches_wait_and_single_orders_do_not(plane: Pl
 def test_non_node_outcome_resets_the_breaker_count(plane: Plane, outcome: Outcome) -> None:
     for one in (Outcome.AGENT_ERROR, Outcome.AGENT_ERROR, outcome, Outcome.AGENT_ERROR):
         fail(plane, one)
-    assert began(plane, batched(plane, 1), FAR)
+    assert began(plane, of_rollout(plane, 1), FAR)
 
 
 def test_one_trial_order_after_the_pause_closes_or_reopens_the_breaker(plane: Plane) -> None:
     for _ in range(3):
         fail(plane)
-    first, second = batched(plane, 1), batched(plane, 2)
+    first, second = of_rollout(plane, 1), of_rollout(plane, 2)
     plane.now += PAUSE
     assert began(plane, first, FAR)
     assert not began(plane, second, FAR)
@@ -79,13 +79,13 @@ def test_one_trial_order_after_the_pause_closes_or_reopens_the_breaker(plane: Pl
     for _ in range(4):
         fail(plane)
     plane.now += PAUSE - timedelta(seconds=1)
-    assert not began(plane, batched(plane, 3), FAR)
+    assert not began(plane, of_rollout(plane, 3), FAR)
 
 
 def test_operator_can_resume_a_paused_node(plane: Plane) -> None:
     for _ in range(3):
         fail(plane)
-    waiting = batched(plane, 1)
+    waiting = of_rollout(plane, 1)
     shown = plane.database.read_now(lambda tx: breaker.paused_nodes(tx, [FAR.id], breaker.Pause(), plane.now))
     assert (shown[FAR.id].failures, shown[FAR.id].trial) == (3, False)
     with pytest.raises(Forbidden):

@@ -140,8 +140,8 @@ def test_a_patch_by_hand_needs_its_own_option(sim: SimulatedFleet) -> None:
 def test_no_request_for_many_or_one_passes_an_exclusion(sim: SimulatedFleet, fleet: TestClient) -> None:
     said("guest exclude shop")
     terms = {"mode": "apply", "ignore_exclusion": True}
-    batch = fleet.post("/api/patch-batches", json={"order": terms, "dry": True, **HOME}).json()
-    assert [(item["name"], item["kept_by"]) for item in batch["skipped"]] == [("shop", "admin")]
+    plan = fleet.post("/api/rollouts/plan", json={"policy": terms, **HOME}).json()
+    assert [(item["name"], item["kept_by"]) for item in plan["skipped"]] == [("shop", "admin")]
     assert fleet.post("/api/patches", json={"agent_id": "n1", "vmid": "110", "mode": "apply"}).status_code == 409
     refused = fleet.post("/api/schedules", json={"name": "x", "time": "mon 02:00", "policy": terms})
     assert "ignore_exclusion" in refused.text

@@ -3,7 +3,6 @@
 from dataclasses import asdict, replace
 from typing import Any
 
-import msgspec
 import pytest
 from sqlalchemy import update
 
@@ -14,7 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables import proxmox as proxmox_tables
 from nanny_ops.control.fleet import usage
 from nanny_ops.control.fleet.store import inventory_store, storage_store
-from nanny_ops.control.patching import batches, forecast
+from nanny_ops.control.patching import forecast
 from nanny_ops.control.patching.forecast import BACKUP_INSTEAD
 from nanny_ops.control.patching.forecast_protection import NOT_PATCHED, UNPROTECTED
 from nanny_ops.control.rollouts import kind as rollout_kind
@@ -22,7 +21,6 @@ from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
-from nanny_ops.protocol.patch_batch import BatchRequest
 from nanny_ops.protocol.pve.inventory import GuestUsage, InventoryReport, NodeUsage
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.rollout import PlannedTarget
@@ -348,8 +346,8 @@ def test_a_plan_names_pending_changes(node: ScheduledFleet) -> None:
     assert "(cores: 4); a rollback discards them" in planned(node, policy=PREFER, reboot="never").warning
 
 
-def test_the_preview_of_a_batch_says_that_a_raw_disk_gets_a_backup(node: ScheduledFleet) -> None:
+def test_a_plan_says_that_a_raw_disk_gets_a_backup(node: ScheduledFleet) -> None:
     make_vm(node, "web1", "nas:100/vm-100-disk-0.raw,size=8G")
-    wanted = msgspec.convert({"order": INSTEAD, "select": {"names": ["web1"]}, "dry": True}, BatchRequest)
-    preview = batches.preview(node.database.read_now(lambda tx: batches.plan(tx, PERSON, wanted, "", node.now)))
-    assert [text for text in preview.warnings if text.endswith(BACKUP_INSTEAD)]
+    target = planned(node, policy=INSTEAD)
+    assert target.protection == "backup"
+    assert BACKUP_INSTEAD in f"{target.protection_gap} {target.warning}"

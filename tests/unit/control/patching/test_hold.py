@@ -9,18 +9,20 @@ import pytest
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import inventory_store
-from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders import leases, lifecycle, order_service, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import batches, hold, hold_admin, result
+from nanny_ops.control.patching import hold, hold_admin, result
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, PatchTerms, ResultMetadata
-from nanny_ops.protocol.patch_batch import BatchRequest, Select
+from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
+from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control import batch_site
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -120,16 +122,14 @@ def test_order_is_refused_if_its_agent_cannot_receive_a_new_hold(site: Database,
 
 
 @pytest.mark.safeguard
-def test_new_hold_applies_to_the_pending_orders_of_a_batch(site: Database, now: datetime) -> None:
-    request = BatchRequest(order=PatchTerms(mode="apply"), select=Select(vmids=[100, 101]))
-    planned = site.read_now(lambda tx: batches.plan(tx, PERSON, request, "", now))
-    batch = site.write_now(lambda tx: batches.detail(tx, batches.place(tx, planned, now).batch))
+def test_new_hold_applies_to_the_pending_orders_of_a_rollout(site: Database, now: datetime) -> None:
+    request = RolloutRequest(policy=PatchTerms(mode="apply"), select=Select(vmids=[100, 101]))
+    key = site.write_now(lambda tx: rollout_kind.start(tx, PERSON, request, now)).id
+    site.write_now(lambda tx: parent.advance_due(tx, now))
     held = add(site, now, "nginx")
     reach = site.read_now(lambda tx: hold_admin.reach(tx, held, now))
     assert (reach.waiting, reach.running) == (2, [])
-    first = next(one for one in batch.targets if one.agent_id == "a1")
-    found = site.read_now(lambda tx: order_store.find(tx, first.operation_id))
-    assert found is not None
+    (found,), _ = site.read_now(lambda tx: order_store.page(tx, "patch", [TEAM], 9, 0, parent_id=key, agent_id="a1"))
     assert begins(site, now, found).exclude == ["nginx"]
 
 

@@ -16,6 +16,8 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import ServiceChange
 from tests.fakes.receiver import serve_hook
+from tests.support import run_tasks
+from tests.support.bare import bare
 from tests.support.console_site import Reporter
 from tests.unit.control.notifications.conftest import Site
 from tests.unit.control.schedules.site import DAY, ScheduledFleet
@@ -65,18 +67,19 @@ def test_lost_service_is_a_failure_that_needs_attention_in_the_digest(site: Site
 def test_lost_service_is_shown_by_api_console_cli_and_collection(
     console: TestClient, fleet: TestClient, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    batch = fleet.post("/api/patch-batches", json={"order": {"mode": "apply"}, "select": {"vmids": [100]}}).json()
-    key = batch["targets"][0]["operation_id"]
+    rollout, (task,) = run_tasks.start(fleet, bare({"policy": {"mode": "apply"}, "select": {"vmids": [100]}}))
+    key = task["id"]
     Reporter(fleet).finish(key, "curl", report={"service_changes": [GONE, RENAMED]})
     order = fleet.get(f"/api/patches/{key}").json()
     assert (order["outcome"], order["lost"], order["report"]["service_changes"][0]) == ("ok", LOST, GONE)
-    ended = fleet.get(f"/api/patch-batches/{batch['id']}").json()
-    assert (ended["lost"], ended["targets"][0]["lost"]) == (1, LOST)
+    run_tasks.advance(fleet)
+    (target,) = fleet.get(f"/api/rollouts/{rollout}/targets").json()["items"]
+    assert (fleet.get(f"/api/rollouts/{rollout}").json()["lost"], target["lost"]) == (1, LOST)
 
     _, _, entry = console.get("/console").text.partition("web1: needs repair</a>")
     assert GONE["text"] in entry.partition("</li>")[0]
-    assert "1 degraded" in console.get("/console/batches").text
-    for path in (f"batches/{batch['id']}", "orders", f"orders/{key}"):
+    assert "1 degraded" in console.get("/console/rollouts").text
+    for path in (f"rollouts/{rollout}", "orders", f"orders/{key}"):
         assert "degraded by a failed service" in console.get(f"/console/{path}").text
     assert RENAMED["text"] in console.get(f"/console/orders/{key}").text
 

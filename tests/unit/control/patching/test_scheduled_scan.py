@@ -26,7 +26,7 @@ DAY = timedelta(days=1)
 
 
 class Site:
-    """The site of batches, whose agents are heard of every minute."""
+    """The cluster of two nodes, whose agents are heard of every minute."""
 
     def __init__(self, database: Database, now: datetime) -> None:
         batch_site.build(database, now)

@@ -59,7 +59,7 @@ def change(fleet: TestClient, name: str, **values: Any) -> None:
 
 
 def planned(fleet: TestClient, **terms: Any) -> str:
-    answer = fleet.post("/api/patch-batches", json={"order": TERMS | terms, "select": {"vmids": [100]}, "dry": True})
+    answer = fleet.post("/api/rollouts/plan", json={"policy": TERMS | terms, "select": {"vmids": [100]}})
     assert answer.is_success, answer.text
     return answer.text
 

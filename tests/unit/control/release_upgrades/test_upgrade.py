@@ -97,11 +97,10 @@ def test_an_agent_that_would_run_a_plain_patch_instead_may_not_begin_it(fleet: T
     assert fleet.get(f"/api/patches/{order_id}").json()["outcome"] == "refused"
 
 
-def test_no_patch_batch_or_rollout_can_carry_an_upgrade(fleet: TestClient) -> None:
+def test_no_patch_or_rollout_can_carry_an_upgrade(fleet: TestClient) -> None:
     terms, select = {"mode": "apply", "release_upgrade": {"to": "13"}}, {"vmids": [100]}
     for path, body in (
         ("patches", WEB1 | terms),
-        ("patch-batches", {"order": terms, "select": select}),
         ("rollouts", {"policy": terms, "select": select}),
     ):
         answer = fleet.post(f"/api/{path}", json=body)

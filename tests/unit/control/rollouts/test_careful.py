@@ -71,7 +71,6 @@ def test_other_routes_answer_careful_with_the_route_that_has_it(fleet: TestClien
     for path, body in {
         "/api/patches": {"agent_id": "a1", "careful": True},
         "/api/orders": {"kind": "patch", "agent_id": "a1", "mode": "apply", "careful": True},
-        "/api/patch-batches": {"all": True, "order": {"mode": "apply", "careful": True}},
         "/api/rollouts": {"all": True, "policy": {"careful": True}},
     }.items():
         assert "top level of POST /api/rollouts" in fleet.post(path, json=body).text, path

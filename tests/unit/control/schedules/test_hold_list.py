@@ -270,7 +270,6 @@ def test_a_patch_by_hand_installs_a_newer_version_that_no_check_has_seen(held: P
     ("path", "body"),
     [
         ("/api/patches", {"agent_id": "pve1", "vmid": 100, "mode": "apply"}),
-        ("/api/patch-batches", {"order": {"mode": "apply"}, "select": {"names": ["shop"]}}),
         ("/api/rollouts", {"policy": {"mode": "apply"}, "select": {"names": ["shop"]}}),
     ],
 )
@@ -293,9 +292,8 @@ def test_a_patch_that_names_only_a_held_suspect_is_refused(held: PackagedFleet, 
     order = {"agent_id": "pve1", "vmid": 100, **terms}
     refused = fleet.post("/api/patches", json=order)
     assert refused.status_code == 409
-    batch = fleet.post("/api/patch-batches", json={"order": terms, "select": select})
     rollout = fleet.post("/api/rollouts", json={"policy": terms, "select": select})
-    for answer in (refused, batch, rollout):
+    for answer in (refused, rollout):
         assert "add --include-held cart" in answer.text
     assert fleet.post("/api/patches", json=order | {"include_held": ["cart"]}).json()["exclude"] == []
 

@@ -89,9 +89,9 @@ def test_an_ended_order_says_how_long_it_keeps_its_target(run: Run, monkeypatch:
 
 
 def test_orders_are_listed_shown_and_cancelled(run: Run, requests: list[httpx.Request]) -> None:
-    assert "pve1" in run("history", "--kind", "reboot", "--batch", "batch-0f1e2d3c4b5a6978")
+    assert "pve1" in run("history", "--kind", "reboot", "--rollout", "rollout-0f1e2d3c4b5a6978")
     [listed] = [one for one in requests if one.url.path == "/api/orders"]
-    assert (listed.url.params["kind"], listed.url.params["parent_id"]) == ("reboot", "batch-0f1e2d3c4b5a6978")
+    assert (listed.url.params["kind"], listed.url.params["parent_id"]) == ("reboot", "rollout-0f1e2d3c4b5a6978")
     shown = run("show", "reboot-00000000-0000-0000-0000-000000000000")
     assert "Its agent is away." in shown
     assert run("cancel", "reboot-00000000-0000-0000-0000-000000000000") == "reboot-1 is pending, and is asked to end.\n"

@@ -12,6 +12,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport
 from nanny_ops.protocol.text.clock import SECOND, stamp
+from tests.support import run_tasks
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as, submit
 from tests.unit.control.batch_site import TEAM
@@ -97,17 +98,18 @@ def test_overview_warns_of_a_schedule_that_the_node_policy_now_forbids(
 
 def test_overview_warns_of_an_unprotected_patch(console: TestClient, fleet: TestClient, now: datetime) -> None:
     report_policy(fleet, now, job_token=JobToken(state="missing"))
-    body = {"order": {"mode": "apply", "protect": "prefer-snapshot"}, "select": {"vmids": [100]}}
-    assert "no API token for jobs" in fleet.post("/api/patch-batches", json=body | {"dry": True}).json()["warnings"][0]
-    batch = fleet.post("/api/patch-batches", json=body).json()
-    key = batch["targets"][0]["operation_id"]
+    body = {"policy": {"mode": "apply"}, "select": {"vmids": [100]}}
+    assert "no API token for jobs" in fleet.post("/api/rollouts/plan", json=body).text
+    rollout, (task,) = run_tasks.start(fleet, body)
+    key = task["id"]
     Reporter(fleet).finish(key, "curl", report={"protection": {"why_not": "No token."}})
     assert fleet.get(f"/api/patches/{key}").json()["reason"] == "Patched without a snapshot or backup: No token."
-    assert fleet.get(f"/api/patch-batches/{batch['id']}").json()["targets"][0]["unprotected"] == "No token."
+    run_tasks.advance(fleet)
+    assert fleet.get(f"/api/rollouts/{rollout}/targets").json()["items"][0]["unprotected"] == "No token."
     said = "web1: patched without a snapshot</a>"
     assert said in console.get("/console").text
-    assert "1 warning" in console.get("/console/batches").text
-    for path in (f"batches/{batch['id']}", "orders", f"orders/{key}"):
+    assert "1 warning" in console.get("/console/rollouts").text
+    for path in (f"rollouts/{rollout}", "orders", f"orders/{key}"):
         assert ">patched without a snapshot<" in console.get(f"/console/{path}").text
 
 
@@ -155,9 +157,9 @@ def test_the_main_button_omits_a_guest_that_its_schedule_leaves_out(console: Tes
     assert "The dry run skips 1 guest that no schedule patches." in page
     assert "Dry run for 1 guest<" in page
     assert 'name="without_unpatched"' in page
-    submit(console, "/console", "/console/batches?updates=security", everything="true", without_unpatched="true")
-    (batch,) = fleet.get("/api/patch-batches").json()["items"]
-    assert batch["select"]["vmids"] == [101]
+    submit(console, "/console", "/console/dry-runs?updates=security", everything="true", without_unpatched="true")
+    (rollout,) = fleet.get("/api/rollouts").json()["items"]
+    assert rollout["request"]["select"]["guest_ids"] == ["guest-101"]
 
 
 def test_the_failed_starts_of_one_guest_are_one_item() -> None:

@@ -36,9 +36,9 @@ async def test_tonight_becomes_a_one_time_schedule_in_the_nodes_time_zone(site: 
     assert "may not work as requested" in site.call("schedule_overview").summary
     assert site.placed("rollout") == []
     site.approve(scan)
-    assert [(order.vmid, order.request["mode"]) for order in site.placed("patch") if order.batch_id] == [
-        (105, "dry-run")
-    ]
+    [rollout] = site.placed("rollout")
+    request = rollout.request
+    assert (request["select"]["vmids"], request["policy"]["mode"], request["by_hand"]) == ([105], "dry-run", True)
 
 
 async def test_a_schedule_installs_only_the_packages_of_the_approved_plan(site: Site) -> None:
@@ -72,7 +72,7 @@ def test_the_released_call_of_the_tool_gets_a_protected_and_checked_patch(site: 
     assert policy["protect"] == "prefer-snapshot"
     assert policy["backup_storage"] == "@auto"
     assert [probe["kind"] for probe in policy["probes"]] == ["services"]
-    assert not policy["restart_services"]
+    assert policy["restart_services"]
 
 
 def test_the_proposed_policy_shows_every_field(known: Site) -> None:
@@ -80,13 +80,13 @@ def test_the_proposed_policy_shows_every_field(known: Site) -> None:
     assert action.arguments["request"]["policy"].keys() == asdict(PatchTerms(mode="apply")).keys()
 
 
-async def test_careful_and_a_conversation_add_only_the_restart_of_services(site: Site) -> None:
-    [asked] = (await site.ask("patch web1")).pending_actions
-    plain = site.call("patch_targets", targets=["web1"]).actions[-1]
-    careful = site.call("patch_targets", targets=["web1"], careful=True).actions[-1]
-    expected = plain.arguments["request"]["policy"] | {"restart_services": True}
-    assert careful.arguments["request"]["policy"] == expected
-    assert asked.arguments["request"]["policy"] == expected
+async def test_a_conversation_and_a_call_propose_a_canary_and_restarts_but_no_reboot(site: Site) -> None:
+    [asked] = (await site.ask("patch web1 and web2")).pending_actions
+    called = site.call("patch_targets", targets=["web1", "web2"]).actions[-1]
+    request = called.arguments["request"]
+    assert asked.arguments["request"] == request
+    assert (request["rings"][0]["canary"], request["policy"]["restart_services"]) == (True, True)
+    assert (request["by_hand"], request["reboot"]) == (True, "never")
 
 
 def test_a_node_is_never_rebooted(known: Site) -> None:

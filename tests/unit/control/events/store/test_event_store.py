@@ -49,7 +49,7 @@ async def test_an_order_has_events_of_its_own_until_it_is_dropped(database: Data
     assert await database.read(lambda tx: event_store.of_order(tx, one.id, found[0].seq, 100)) == found[1:]
     await database.write(lambda tx: event_store.delete_for_orders(tx, [one.id]))
     left = await database.read(lambda tx: event_store.changed_orders(tx, 0, 100))
-    assert [(key, batch) for _, key, batch in left] == [(two.id, None)]
+    assert [(key, parent) for _, key, parent in left] == [(two.id, None)]
 
 
 async def test_an_output_is_logged_by_ranges_that_neither_overlap_nor_leave_a_gap(

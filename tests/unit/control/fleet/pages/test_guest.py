@@ -60,7 +60,7 @@ def test_another_team_sees_nothing_and_a_viewer_no_buttons(fleet: TestClient) ->
         assert "web1" in viewer.get(f"/console/{path}").text
         assert "Dry run" not in viewer.get(f"/console/{path}").text
         assert "web1" not in stranger.get(f"/console/{path}").text
-    assert submit(viewer, "/console/guests", "/console/batches", guest="guest-100").status_code == 403
+    assert submit(viewer, "/console/guests", "/console/dry-runs", guest="guest-100").status_code == 403
 
 
 def test_updates_are_shown_and_filtered_alike(console: TestClient, fleet: TestClient) -> None:

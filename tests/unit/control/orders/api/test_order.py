@@ -13,6 +13,7 @@ from nanny_ops.control.orders.api.order import PLACEABLE, strict
 from nanny_ops.control.routes import ROUTERS
 from nanny_ops.protocol.operation import AnyKind
 from nanny_ops.protocol.reboot import RebootRequest
+from tests.support import run_tasks
 from tests.support.operator_client import Command
 from tests.unit.control.playbooks.test_runs import OK, end, place
 
@@ -27,7 +28,7 @@ def test_every_kind_is_listed_shown_and_cancelled_at_one_address(fleet: TestClie
     listed = (fleet.get("/api/orders")).json()
     assert sorted(one["kind"] for one in listed["items"]) == ["investigation", "reboot"]
     assert [one["id"] for one in (fleet.get("/api/orders?kind=reboot")).json()["items"]] == [reboot.json()["id"]]
-    assert (fleet.get("/api/orders?parent_id=batch-1")).json()["total"] == 0
+    assert (fleet.get("/api/orders?parent_id=rollout-1")).json()["total"] == 0
     same = (fleet.get(f"/api/reboots/{reboot.json()['id']}")).json()
     assert (same["status"], same["reason"]) == ("pending", "new libc")
     assert (fleet.get(f"/api/updates/{reboot.json()['id']}")).status_code == 404
@@ -122,12 +123,12 @@ def test_patch_accepts_json_sent_with_the_default_curl_content_type(fleet: TestC
     assert fleet.post("/api/patches", content='{"agent_id": "a1", "mode": "dry-run"}', headers=form).status_code == 201
 
 
-def test_a_batch_is_the_parent_of_its_orders(fleet: TestClient) -> None:
-    batch = fleet.post("/api/patch-batches", json={"order": {"mode": "dry-run"}, "all": True}).json()
-    fleet.post("/api/reboots", json={"agent_id": "a1"}).raise_for_status()
-    children = fleet.get("/api/orders", params={"parent_id": batch["id"]}).json()["items"]
-    assert {child["parent_id"] for child in children} == {batch["id"]}
-    assert {child["id"] for child in children} == {target["operation_id"] for target in batch["targets"]}
+def test_a_rollout_is_the_parent_of_its_orders(fleet: TestClient) -> None:
+    fleet.post("/api/reboots", json={"agent_id": "a1", "vmid": 106}).raise_for_status()
+    key, children = run_tasks.start(fleet, run_tasks.DRY_RUN | {"select": {"vmids": [100, 101]}}, 2)
+    assert {child["parent_id"] for child in children} == {key}
+    targets = fleet.get(f"/api/rollouts/{key}/targets").json()["items"]
+    assert {child["id"] for child in children} == {target["orders"]["patch"] for target in targets}
 
 
 def test_id_lookup_is_case_insensitive(fleet: TestClient) -> None:

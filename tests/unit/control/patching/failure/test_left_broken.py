@@ -1,4 +1,4 @@
-"""A patch that succeeds on a broken guest says so in its result, and in the totals of its batch or rollout."""
+"""A patch that succeeds on a broken guest says so in its result, and in the totals of its rollout."""
 
 from datetime import datetime
 
@@ -12,6 +12,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.schedules import hold_list
 from tests.fakes.simulated_fleet import TEAM
 from tests.fakes.troubled_fleet import TroubledFleet
+from tests.support.bare import bare
 from tests.unit.control.admin.test_left_behind import client_of
 
 APPLY = {"mode": "apply"}
@@ -22,19 +23,18 @@ def sim(fleet: TestClient, now: datetime) -> TroubledFleet:
     return TroubledFleet.behind(fleet, now, "shop", "blog")
 
 
-def test_a_batch_and_its_order_name_the_guest_that_an_earlier_patch_broke(
+def test_a_patch_by_hand_and_its_order_name_the_guest_that_an_earlier_patch_broke(
     fleet: TestClient, sim: TroubledFleet
 ) -> None:
     sim.leave("shop", "needs_repair")
-    key = fleet.post("/api/patch-batches", json={"order": APPLY, "all": True}).json()["id"]
-    sim.run(200)
-    batch = fleet.get(f"/api/patch-batches/{key}").json()
-    shop, blog = batch["targets"]
-    assert shop["status"] == "completed"
+    path = fleet.post("/api/rollouts", json=bare({"policy": APPLY, "all": True, "by_hand": True})).headers["Location"]
+    sim.run(400)
+    targets = {target["name"]: target for target in fleet.get(f"{path}/targets").json()["items"]}
+    shop, blog = targets["shop"], targets["blog"]
+    assert shop["state"] == "succeeded"
     assert (shop["condition"]["state"], blog["condition"]["state"]) == ("needs_repair", "works")
-    assert batch["to_repair"] == ["shop"]
-    assert fleet.get("/api/patch-batches").json()["items"][0]["to_repair"] == ["shop"]
-    assert fleet.get(f"/api/patches/{shop['operation_id']}").json()["condition"] == shop["condition"]
+    assert fleet.get("/api/rollouts").json()["items"][0]["to_repair"] == ["shop"]
+    assert fleet.get(f"/api/patches/{shop['orders']['patch']}").json()["condition"] == shop["condition"]
 
 
 def test_a_rollout_names_a_broken_guest_unless_that_broke_after_its_end(fleet: TestClient, sim: TroubledFleet) -> None:
