@@ -40,7 +40,7 @@ class Cause:
     updates: list[SuspectedUpdate]
     #: ``crash``: its program crashes. ``start``: its program does not start. ``load``: one of its files cannot be
     #: loaded. ``confirmed``: removing it has ended the failure, which only the control plane knows.
-    #: ``earlier``: a release before 0.9.0 stored it as the cause, and an upgrade must not drop its hold.
+    #: ``earlier``: a migration kept it as the cause, because an upgrade must not drop its hold.
     evidence: Literal["crash", "start", "load", "confirmed", "earlier"]
 
 

@@ -165,5 +165,5 @@ class DowngradeRun:
     faulty: list[str] = field(default_factory=list)
     #: For a search with ``ask``: the test that it waits for; null while it changes the target.
     question: SearchQuestion | None = None
-    #: The result as labelled fields; null until the end, and for a downgrade that ended before 0.9.0.
+    #: The result as labelled fields; null until the end, and if only ``reason`` is known.
     record: ResultRecord | None = None

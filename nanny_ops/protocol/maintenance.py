@@ -122,7 +122,7 @@ class MaintenanceNode:
     trial: KernelTrial | None = None
     #: The ID of the last order of each step.
     orders: dict[str, str] = field(default_factory=dict)
-    #: Null until its first step has ended, and in a maintenance of an earlier release.
+    #: Null until its first step has ended, and if it is unknown.
     verdict: TargetVerdict | None = None
     #: The settings that its agent has changed and not undone, such as ``noout`` or ``onboot:105``; null if unknown.
     changed_settings: list[str] | None = None

@@ -13,7 +13,7 @@ MAX_USERS = 100_000
 
 @dataclass(frozen=True)
 class Former:
-    """The session that has ended; those of releases before 0.6.0 have no ``email``."""
+    """The session that has ended; ``email`` is empty if it is unknown."""
 
     user_id: str
     session: str

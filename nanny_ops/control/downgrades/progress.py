@@ -117,9 +117,9 @@ class Progress:
     #: As at the start: the description of each failure by its key, and the CVEs that each update fixes by its source.
     descriptions: dict[str, str] = field(default_factory=dict)
     cves: dict[str, list[str]] = field(default_factory=dict)
-    #: The result; None until the end, and for a downgrade that ended before 0.9.0.
+    #: The result; None until the end, and if only the order's reason is known.
     record: ResultRecord | None = None
-    #: None for a named downgrade, and for a search that was started before 0.9.0.
+    #: None for a named downgrade, and for an ended search whose steps are unknown.
     search: SearchProgress | None = None
 
     @property

@@ -63,7 +63,7 @@ class AssistantStep:
 
 @dataclass(frozen=True, kw_only=True)
 class InvestigationSpec:
-    """The stored request of an investigation; release 0.1.0 stored no time limit."""
+    """The stored request of an investigation."""
 
     issue: str = ""
     priority: Priority = "medium"

@@ -40,7 +40,7 @@ class Progress:
     scope: str = ""
     #: The order of the current step.
     child_id: str = ""
-    #: The order whose failure has halted the maintenance; empty for any other cause, and before 0.9.0.
+    #: The order whose failure has halted the maintenance; empty for any other cause, and if it is unknown.
     failed_id: str = ""
     aborted_by: str = ""
     waiting_since: datetime | None = None

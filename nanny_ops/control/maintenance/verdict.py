@@ -11,7 +11,7 @@ from nanny_ops.protocol.verdict import TargetVerdict
 
 
 def of(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode) -> TargetVerdict:
-    """Return the verdict of a node; a maintenance of an earlier release has none stored."""
+    """Return the stored verdict of a node, or judge one that has none, such as a node whose turn has not come."""
     return node.verdict or judge(tx, maintenance, node)
 
 

@@ -45,7 +45,7 @@ class Target:
     claim: str = ""
     last_sent_at: datetime | None = None
     last_error: str = ""
-    #: Whether it may leave an event to the report of a run; false for a target that was added before 0.7.0.
+    #: Whether it may leave an event to the report of a run.
     awaits_report: bool = False
     refused: list[str] = field(default_factory=list)
     retry_at: datetime | None = None

@@ -57,7 +57,7 @@ class PatchSpec(PatchOptions):
     pins: list[str] | None = None
     #: The id of the version that came with its agent, where only that may run; the control plane may not have it.
     node_script: str = ""
-    #: The script that its request has named; empty if it runs the usual one, and in orders before 0.5.0.
+    #: The script that its request has named; empty if it runs the usual one, and if that is unknown.
     script_id: str = ""
     #: Whether its script is a guess, since it starts a VM whose system is unknown.
     guesses_system: bool = False

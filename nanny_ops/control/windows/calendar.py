@@ -62,7 +62,7 @@ async def refresh_stale(database: Database, clock: Callable[[], datetime]) -> No
 async def _refresh(database: Database, old: Calendar, time_zone: str, now: datetime) -> Calendar:
     later = now + FETCH_INTERVAL
     try:
-        if old.note is None:  # expanded by the rules of an earlier release; the stored copy may be all there is
+        if old.note is None:  # expanded by unknown rules; the stored copy may be all there is
             with suppress(ValidationFailed):
                 old = await _expand(old, time_zone, now)
         url = await database.read(partial(calendar_url.unseal, calendar=old))

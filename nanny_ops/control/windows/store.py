@@ -45,7 +45,7 @@ class Calendar:
     """A calendar with its ``events`` as start, end and summary, which are complete up to ``known_until``.
 
     Once it is stored, ``url`` is only the origin and ``sealed`` the whole URL, encrypted. ``note`` is the reader's
-    warning; None if an earlier release has read the file.
+    warning; None if it is unknown, so that the file must be expanded again.
     """
 
     window_id: str = ""

@@ -31,7 +31,7 @@ def with_timeline(diagnosis: Diagnosis, more: Iterable[TimelineEntry]) -> Diagno
 
 
 def timeline_lines(diagnosis: Diagnosis) -> list[str]:
-    """Return a line for each entry; an answer of an earlier release has only the control plane's events."""
+    """Return a line for each entry; without a timeline, only the control plane's events are known."""
     return [
         f"{entry.at[:16].replace('T', ' ')} UTC {entry.text}{' (related)' if entry.related else ''}"
         for entry in diagnosis.timeline

@@ -58,7 +58,7 @@ def without_cause(
     record = result_record.merged(
         result_record.of(failure=_failures(progress, prefix) or facts.failures(progress, search.reported, _BEFORE)),
         why,
-        facts.of_downgraded(progress, progress.guilty),  # only a search of 0.8.0 has these
+        facts.of_downgraded(progress, progress.guilty),  # only a search that an upgrade aborted has these
         _skipped(search),
     )
     if progress.on_trial:

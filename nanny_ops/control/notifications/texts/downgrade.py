@@ -24,7 +24,7 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
 
 
 def _of_details(tx: Tx, record: Record) -> ResultRecord:
-    """Return the result of a downgrade that was deleted, or that ended before 0.9.0 and has only a reason."""
+    """Return the result of a downgrade that was deleted, or of which only the reason is known."""
     detail = record["detail"]
     noun = "search" if searches.is_search(tx, record["id"]) else "downgrade"
     ending = "ended" if detail["outcome"] in GOOD else f"ended with the result {event_facts.words(detail['outcome'])}"

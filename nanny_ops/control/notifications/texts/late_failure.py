@@ -34,7 +34,7 @@ _SEE_STATUS = "Run 'nanny-ops status' for details."
 
 
 def of_regression(stored: Mapping[str, Any], path: str) -> Text:
-    """Return the text for the details of ``regression.found``, also for those of earlier releases."""
+    """Return the text for the details of ``regression.found``."""
     detail = msgspec.convert(stored, RegressionFound)
     first, *others = detail.names
     packages = join_names(package.partition(" ")[0] for package in detail.packages)

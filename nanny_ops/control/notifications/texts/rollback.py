@@ -37,7 +37,7 @@ def of_task(tx: Tx, order: StoredOrder, general: ResultRecord) -> ResultRecord:
 
 
 def of_undone_updates(tx: Tx, team_id: str, record: Record) -> Text:
-    """Return the text of ``updates.undone``. Only an event of 0.9.0 or later names its rollback task."""
+    """Return the text of ``updates.undone``, whose rollback task may be unknown."""
     detail, name = record["detail"], record["name"]
     updates, packages = counted(detail["count"], "update"), with_rest(detail["packages"], detail["count"])
     if (order := order_store.find(tx, detail.get("rollback_id", ""))) is not None:

@@ -34,7 +34,7 @@ def of_updates(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Tex
     runs = next_run.by_target(tx, team_id, parse_stamp(record["at"]))
     groups: dict[next_run.PlannedRun | None, list[str]] = {}
     for item in detail["targets"]:
-        if "id" in item:  # an event of 0.7.0 or earlier has only names
+        if "id" in item:  # otherwise only its name is known
             groups.setdefault(runs[item["id"]][0] if item["id"] in runs else None, []).append(item["name"])
     lines += [_next_run(run, join_names(names) if len(names) < total else "", zone) for run, names in groups.items()]
     lines += _held_fixes(tx, team_id, detail)

@@ -87,7 +87,7 @@ class StoredOrder:
     """An order. ``target`` is ``host``, a guest such as ``lxc:101``, or ``fleet``, for which ``agent_id`` is empty.
 
     ``request`` and ``result`` are JSON as stored, which the API shows unchanged. Read them as the records of their
-    kind, in which every field that an earlier release did not store has a default.
+    kind, in which every field that a row may lack has a default.
     """
 
     id: str

@@ -17,7 +17,7 @@ class Harm:
     #: Those of the patch and of its tries, and the time whose writes they have discarded, if all of that is known.
     rollbacks: int = 0
     discarded_seconds: int | None = None
-    #: Of the rollbacks whose clock times are known; empty before 0.9.0.
+    #: Of the rollbacks whose clock times are known.
     periods: list[data_loss.Period] = field(default_factory=list)
 
     @classmethod

@@ -30,7 +30,7 @@ class KnownRegression:
     patched_at: datetime | None = None
     #: The packages whose downgrade has ended the symptom.
     confirmed: list[SuspectedUpdate] = field(default_factory=list)
-    #: The versions that a release before 0.9.0 held for it, because its error names one of their files.
+    #: Set by a migration: the versions that were held for it, because its error names one of their files.
     named_earlier: list[Version] = field(default_factory=list)
     #: The versions of its cause that are known to be no security fixes, and those that a user has released.
     ordinary: list[Version] = field(default_factory=list)

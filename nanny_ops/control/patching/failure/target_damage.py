@@ -29,7 +29,7 @@ class Damage:
     is_visible: bool = True
     #: Names of probes that failed before the patch too.
     excused: list[str] = field(default_factory=list)
-    #: The names of the services, ports and pages that were lost; empty if a release before 0.6.0 has stored it.
+    #: The names of the services, ports and pages that were lost; empty if they are unknown.
     lost: list[str] = field(default_factory=list)
     #: The names of the guests that have failed as its clients; no look at the target itself shows their repair.
     failed_clients: list[str] = field(default_factory=list)
@@ -40,7 +40,7 @@ class Damage:
     own_probes: list[Probe] = field(default_factory=list)
     #: Whether the health check has come to no result, so that a patch without one cannot end the doubt.
     is_health_unknown: bool = False
-    #: The verdict behind the text, and the end of its patch; None if a release before 0.7.0 has stored it.
+    #: The verdict behind the text, and the end of its patch; None if they are unknown.
     verdict: TargetVerdict | None = None
     since: datetime | None = None
     #: Whether a rollback has worked, and has not brought the function back.
@@ -76,7 +76,7 @@ class Damage:
 
     @property
     def known_verdict(self) -> TargetVerdict:
-        """Return its verdict, or as much of that as an earlier release has stored."""
+        """Return its verdict; if that is unknown, the level and the reason that follow from the other fields."""
         if self.verdict is not None:
             return self.verdict
         reason = VerdictReason(code="health_unknown" if self.is_health_unknown and not self.lost else "unhealthy")

@@ -38,9 +38,9 @@ class RegressionFound:
     #: The faulty packages of the first target, each as its name and its version, and that target's story.
     packages: list[str]
     story: Story
-    #: Only events of 0.8.0 have the level ``suspicion``.
+    #: Only stored events have the level ``suspicion``; no new event gets it.
     level: Literal["regression", "suspicion"] = "regression"
-    #: What fails on the first target, as in ``Failure``; empty in events before 0.9.0.
+    #: What fails on the first target, as in ``Failure``; empty if it is unknown.
     signal: str = ""
     subject: str = ""
 

@@ -79,7 +79,7 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
 
 def without_way(verdict: TargetVerdict) -> TargetVerdict:
     """Return a verdict without the warning that it has had tries; a loss that stays is an end, and is kept."""
-    if verdict.search is None:  # stored before 0.6.0, so only that warning tells of the rollback
+    if verdict.search is None:  # its tries are unknown, so only that warning tells of the rollback
         return verdict
     return verdict.without(*(code for code in SEARCHED if code != "loss_stays"))
 

@@ -17,7 +17,7 @@ class TargetOrders:
     #: The orders of each round that has ended, once a try has followed it; stored as ``first_patch``, ``try2_patch``
     #: and so on. The other fields are those of the present round, and in the end those of the decisive one.
     rounds: "tuple[TargetOrders, ...]" = ()
-    #: Only in the rollouts of 0.5.0: the patch after a search on clones, if that was ordered again.
+    #: Only in stored rollouts: the patch after a search on clones, if that was ordered again.
     second_patch: str = ""
     #: The first dry run of the last round that has checked the guests which use the target.
     clients: str = ""

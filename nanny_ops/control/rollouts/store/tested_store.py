@@ -23,9 +23,9 @@ class Proof(NamedTuple):
     images: dict[str, str] | None
     #: When its patch was ordered.
     ordered_at: datetime
-    #: The versions that it was offered, and has left by a rule for all targets; by name. None before 0.7.0.
+    #: The versions that it was offered, and has left by a rule for all targets; by name. None if unknown.
     deferred: dict[str, str] | None
-    #: Packages that it has upgraded in a series of its own: under a pin, or as untested ones. None before 0.7.0.
+    #: Packages that it has upgraded in a series of its own: under a pin, or as untested ones. None if unknown.
     own: list[str] | None
     is_canary: bool
 

@@ -70,7 +70,7 @@ def again(context: JobContext, course: Course, seen: Look, *, is_carried: bool) 
     kept = {page.url: before.pages[page.url] for page in chosen if _has_refused_again(page, course, seen)}
     chosen = [page for page in chosen if page.url not in kept]
     replies = _fetch(context, chosen)
-    if before.schemes is not None:  # an earlier release followed no redirect
+    if before.schemes is not None:  # otherwise the look before followed no redirect
         ends = _follow(context, seen, chosen, replies)
         for index, page in enumerate(chosen):
             was_redirect = before.pages.get(page.url, "").startswith("3")

@@ -34,7 +34,7 @@ class Site:
     """A name in the configuration of a web server."""
 
     name: str
-    #: The server's process; 0 in the look of an earlier release, which did not record it.
+    #: The server's process; 0 if it is unknown.
     pid: int = 0
     #: The ports of that process on which it is served; empty if they are unknown.
     ports: frozenset[int] = frozenset()

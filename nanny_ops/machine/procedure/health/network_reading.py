@@ -42,7 +42,7 @@ class Peer(NamedTuple):
 class Network:
     """A target's network, without loopback, link-local addresses and the bridges of container engines."""
 
-    #: False in a look of an earlier release, and if /proc does not show the network.
+    #: False if the network is unknown, for example because /proc does not show it.
     is_read: bool = False
     addresses: list[Address] = field(default_factory=list)
     #: Prefixes and temporary addresses change by themselves, so single IPv6 addresses are never compared.

@@ -40,7 +40,7 @@ class PermanentError(NamedTuple):
     first: float
     last: float
     line: str
-    #: In a file: the latest time at which its last line can have been written; 0 in a look of an earlier release.
+    #: In a file: the latest time at which its last line can have been written; 0 if it is unknown.
     written_by: int = 0
 
 
@@ -111,7 +111,7 @@ def _is_new_in_journal(course: Course, now: Look, error: PermanentError) -> bool
 def _is_new_in_file(course: Course, now: Look, name: str, error: PermanentError) -> bool:
     before = course.before
     path = error.source
-    if path not in before.logs and not before.has("telling"):  # an earlier release has listed fewer files
+    if path not in before.logs and not before.has("telling"):  # such a look has listed fewer files
         return False
     # An old file may be found only now, as when its service has just opened it.
     if path not in before.logs and 0 < _begins(now, "file_created", path) < before.time:

@@ -70,7 +70,7 @@ class Look:
     #: The first words of each page.
     texts: dict[str, str] = field(default_factory=dict)
     #: ``http``, ``https`` or nothing for each port that has shown it, such as ``tcp/3000``; and the pages that ask
-    #: for their application to be set up. Both are None in a look of an earlier release.
+    #: for their application to be set up. Both are None if they are unknown.
     schemes: dict[str, str] | None = None
     setup_pages: list[str] | None = None
     #: What the servers have answered on their ports; see :mod:`nanny_ops.machine.procedure.health.asking`.
@@ -282,7 +282,7 @@ class Look:
         return self.units.get(name) or next((one for one in self.units.values() if name in one.aliases), None)
 
     def has(self, tag: str, *fields: str) -> bool:
-        """Return whether it has a row; the lone tags ``signs`` and ``telling`` are missing in earlier releases."""
+        """Return whether it has a row; the lone tags ``signs`` and ``telling`` may be missing in a stored look."""
         return list(fields) in self.fields(tag, len(fields))
 
     def fields(self, tag: str, count: int) -> list[list[str]]:

@@ -108,7 +108,7 @@ def _as_new(period: Period, symptom: Symptom, known: Regression | None) -> Sympt
         return _as_return(period, symptom, known)
     if known.is_weak and known.signal in COUNTED and present.since > known.last_at:  # it has worked in between
         return symptom
-    kinds = period.error_kinds.get(known.key)  # a period of 0.8.0 has none
+    kinds = period.error_kinds.get(known.key)  # None if they are unknown
     if kinds and symptom.error_kind not in kinds:
         # The logs do not say when the error changed.
         return replace(symptom, regression=replace(present, since=present.last_at))

@@ -32,7 +32,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     if lost.seen.ability in ("loaded", "enabled"):
         unit = scene.now.find(item.name)
         return _of_unit_file(scene, item, scene.before.units[item.name], unit) if unit and unit.is_up else None
-    # An earlier release did not look behind "#!/usr/bin/env".
+    # The look before may not have looked behind "#!/usr/bin/env".
     if lost.is_absent or (lost.seen.ability == "starts: program" and not scene.before.has("signs")):
         return None
     return _cannot_start(scene, item.name, lost.seen.quote)

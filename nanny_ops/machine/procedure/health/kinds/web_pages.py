@@ -57,7 +57,7 @@ def _unasked(item: Item, page: pages.Page, before: Look, now: Look) -> Finding |
     port = next((port for port in web_ports.tcp_ports(now) if port.name == page.port.name), None)
     if port is None and _has_lost_its_high_port(page.port, before, now):
         return loss(item, "gone", "is gone, since its port is closed", "lost", SILENT)
-    # An earlier release asked each site on every port, also on those that do not serve it.
+    # The look before may have asked each site on every port, also on those that do not serve it.
     was_guessed = bool(page.site) and before.schemes is None
     if port is not None and pages.scheme_of(port, now) and not was_guessed:
         return unknown(item, "can no longer be asked", WRONG)
