@@ -13,6 +13,7 @@ from nanny_ops.control.legacy.order import read_packages
 
 ASKED = {
     "id": "inv-1",
+    "kind": "investigation",
     "agent_id": "agent-1",
     "user_prompt": "why is it slow",
     "status": "pending",

@@ -136,7 +136,7 @@ def test_legacy_order_is_sent_only_if_it_fits_one_script_argument(
 
 def test_legacy_investigation_record_has_all_fields() -> None:
     told = {"id": "inv-1", "agent_id": "agent-1", "user_prompt": "why", "status": "pending", "priority": "low"}
-    assert legacy_order.to_legacy({**told, "created_at": "2026-01-01T00:00:00.000Z"}) == {
+    assert legacy_order.to_legacy({**told, "kind": "investigation", "created_at": "2026-01-01T00:00:00.000Z"}) == {
         **told,
         "collectionId": "investigations",
         "collectionName": "investigations",

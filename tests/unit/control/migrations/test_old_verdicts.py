@@ -14,7 +14,7 @@ def test_old_orders_and_targets_get_the_verdicts_of_new_ones(database: Database)
     fleet = site.build(database, now())
     fleet.machines["db"].service_changes = [SOCKET]
     fleet.machines["mail"].outcome, fleet.machines["wiki"].reboot_required = "rolled_back", None
-    key = fleet.start(reboot="if-required", rings=[{"max_failures": 1}])
+    key = fleet.start(reboot="if-required", rings=[{"max_failures": 2}])
     fleet.run()
     query = select(operations.c.verdict).order_by(operations.c.id)
     before = fleet.targets(key), database.read_now(lambda tx: tx.connection.execute(query).all())
