@@ -6,14 +6,35 @@ from typing import Any
 
 from pydantic import TypeAdapter
 
+from nanny_ops import __version__
 from nanny_ops.control.manual.pages.api_tables import CATALOGUE
+from nanny_ops.protocol.agents.version import MIN_AGENT, MIN_AGENT_TEXT, release_of
 
 FILE = Path(__file__).parents[1] / "tests" / "conventions" / "wire.schema.json"
+#: The fields of tasks that an agent of ``MIN_AGENT`` knows. Only the release that is the minimum itself writes it.
+MIN_AGENT_FILE = FILE.with_name("min_agent.json")
+#: The records that tell an agent what to do.
+TASK_RECORDS = (
+    "AckAnswer",
+    "DrainSpec",
+    "InvestigationRecord",
+    "OrderRecord",
+    "PatchRecord",
+    "PruneRecord",
+    "RebootRecord",
+)
 
 
 def wire_schema() -> dict[str, Any]:
     """Return each record's schema by its name; defaults are part of it, descriptions are not."""
     return {record.__name__: _without_prose(TypeAdapter(record).json_schema()) for record in CATALOGUE}
+
+
+def task_fields(schema: dict[str, Any]) -> list[str]:
+    """Return the fields of the records of tasks and of their parts, as ``Record.field``."""
+    records = {name: schema[name] for name in TASK_RECORDS}
+    records |= {name: part for record in records.values() for name, part in record.get("$defs", {}).items()}
+    return sorted(f"{name}.{field}" for name, record in records.items() for field in record.get("properties", ()))
 
 
 def _without_prose(schema: Any) -> Any:
@@ -33,3 +54,6 @@ def render() -> str:
 
 if __name__ == "__main__":
     FILE.write_text(render())
+    if release_of(__version__) == MIN_AGENT:
+        known = {"min_agent": MIN_AGENT_TEXT, "fields": task_fields(wire_schema())}
+        MIN_AGENT_FILE.write_text(json.dumps(known, indent=1) + "\n")

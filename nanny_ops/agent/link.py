@@ -5,7 +5,7 @@ import contextlib
 import logging
 import re
 import uuid
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from typing import Any
 from urllib.parse import quote
 
@@ -17,7 +17,6 @@ from nanny_ops.errors import NannyError, Rejected, Unreachable
 from nanny_ops.protocol.agents.realtime import (
     CHANNELS,
     SILENCE,
-    V1_CHANNELS,
     About,
     Connected,
     Question,
@@ -177,16 +176,8 @@ class Link:
         return reason
 
     async def _subscribe(self, greeting: Connected) -> None:
-        """Subscribe to all channels, or to those of version 1 of the API if the control plane refuses the others."""
-        try:
-            await self._bind(greeting, CHANNELS)
-        except Rejected as error:
-            if error.details.get("status") not in {400, 422}:
-                raise
-            await self._bind(greeting, V1_CHANNELS)
-
-    async def _bind(self, greeting: Connected, channels: Sequence[str]) -> None:
-        body = Subscribe(clientId=greeting.clientId, subscriptions=[*channels], process=self._process)
+        """Subscribe to all channels."""
+        body = Subscribe(clientId=greeting.clientId, subscriptions=[*CHANNELS], process=self._process)
         await self._client.request("POST", PATH, body=body)
 
     def _handle(self, event: Event) -> None:

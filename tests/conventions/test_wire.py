@@ -7,14 +7,17 @@ import pytest
 
 from nanny_ops.control.manual.pages import api_tables
 from nanny_ops.protocol.agents import realtime
+from nanny_ops.protocol.agents.version import MIN_AGENT_TEXT
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.play_report import PlayOutcome
 from nanny_ops.protocol.playbook_run import RunOutcome
 from tests.support import openapi_document
 from tests.support.tree import ROOT
-from tools.wire_schema import CATALOGUE, FILE, wire_schema
+from tools.wire_schema import CATALOGUE, FILE, MIN_AGENT_FILE, task_fields, wire_schema
 
 DOCS = ROOT / "docs"
+#: Fields of tasks that are newer than ``MIN_AGENT``, each with the reason why an agent may ignore it.
+MAY_BE_IGNORED: dict[str, str] = {}
 
 
 def test_the_wire_is_as_recorded() -> None:
@@ -22,6 +25,15 @@ def test_the_wire_is_as_recorded() -> None:
     present = json.loads(json.dumps(wire_schema()))
     changed = sorted(name for name in recorded | present if recorded.get(name) != present.get(name))
     assert not changed, "the wire has changed; if that is wanted: ./run snapshot-wire, and tell it in CHANGELOG.md"
+
+
+def test_each_new_field_of_a_task_has_a_decision_on_the_minimum_agent() -> None:
+    known = json.loads(MIN_AGENT_FILE.read_text())
+    assert known["min_agent"] == MIN_AGENT_TEXT, "MIN_AGENT has changed: ./run snapshot-wire"
+    assert set(task_fields(wire_schema())) - set(known["fields"]) == set(MAY_BE_IGNORED), (
+        "an agent of MIN_AGENT ignores these fields: list them in MAY_BE_IGNORED, "
+        "or raise MIN_AGENT to this release and ./run snapshot-wire"
+    )
 
 
 def test_no_record_is_listed_twice() -> None:

@@ -58,6 +58,7 @@ def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
     if state:
         offset = int.from_bytes(hashlib.sha256(agent.id.encode()).digest()[:4])  # not all agents at once
         state += [(now.timestamp() + offset) // REISSUE]
+        state += [_takes_offline_orders(tx, agent)]
         state += sorted(hold.id for hold in hold_store.active(tx, agent.team_id, now))
         state += sorted(left_alone.excluded(tx, [agent.team_id], now))
     return hashlib.sha256(repr(state).encode()).hexdigest()
@@ -106,10 +107,15 @@ def _schedules(tx: Tx, agent: HostAgent) -> Iterator[Schedule]:
             yield schedule
 
 
+def _takes_offline_orders(tx: Tx, agent: HostAgent) -> bool:
+    """Return whether an agent is known to be current; no lease checks that before such an order begins."""
+    known = agent_store.find(tx, agent.id)
+    return known is not None and bool(known.version) and capability.is_current(known)
+
+
 def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iterator[OfflineOrder]:
     """Yield the agent's open orders of the current run, and new ones for the next occurrences."""
-    known = agent_store.find(tx, agent.id)
-    if known is None or not known.version or not capability.is_current(known):  # it would begin them without a lease
+    if not _takes_offline_orders(tx, agent):
         return
     schedule = schedule_run.advance_if_due(tx, schedule, now)
     drafts = offline_order.drafts(tx, schedule, now, agent.id)

@@ -12,9 +12,8 @@ REBOOT_OPERATIONS = "reboot_operations"
 PRUNE_OPERATIONS = "prune_operations"
 #: Orders of every other kind.
 ORDERS = "orders"
-#: Channels that an agent can subscribe to. Control planes of version 1 of the API have only the first two.
-V1_CHANNELS = (INVESTIGATIONS, PATCH_OPERATIONS)
-CHANNELS = (*V1_CHANNELS, UPDATE_OPERATIONS, REBOOT_OPERATIONS, PRUNE_OPERATIONS, ORDERS)
+#: Channels that an agent can subscribe to.
+CHANNELS = (INVESTIGATIONS, PATCH_OPERATIONS, UPDATE_OPERATIONS, REBOOT_OPERATIONS, PRUNE_OPERATIONS, ORDERS)
 #: Seconds between two heartbeats, and seconds without data after which a reader closes the stream.
 HEARTBEAT = 15
 SILENCE = 45

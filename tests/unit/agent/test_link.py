@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nanny_ops.agent.link import Link
-from nanny_ops.protocol.agents.realtime import CHANNELS, V1_CHANNELS
+from nanny_ops.protocol.agents.realtime import CHANNELS
 from tests.fakes.control_plane import AGENT, FakeControlPlane, make_client, no_sleep, patch_record, refuse
 
 CONNECT = b'event: connect\ndata: {"clientId":"c-1"}\n\n'
@@ -102,20 +102,6 @@ def test_link_subscribes_with_the_client_id_from_the_server() -> None:
     assert bodies == [{"clientId": "c-1", "subscriptions": list(CHANNELS), "process": ANY}]
     assert all(one.headers["authorization"].startswith("Bearer ") for one in run.plane.seen)
     assert stream.last_ids == [""]
-
-
-def test_a_control_plane_that_knows_only_the_guides_channels_is_asked_for_those() -> None:
-    async def go() -> Run:
-        plane, stream = FakeControlPlane(), Stream(1, [])
-        plane.stream = stream.open
-        plane.rules.append(lambda asked: refuse(400) if b"update_operations" in asked.content else None)
-        run = Run(plane)
-        await run.up_to(stream.done)
-        return run
-
-    run = asyncio.run(go())
-    asked = [json.loads(one.content)["subscriptions"] for one in run.plane.seen if one.method == "POST"]
-    assert asked == [list(CHANNELS), list(V1_CHANNELS)]
 
 
 @pytest.mark.rows("G0-RT-05")

@@ -110,7 +110,6 @@ agents = Table(
     # For an enrollment by token: the id of the attempt, so that a retry finds the same agent.
     Column("attempt", String(64)),
     Column("dialect", String(16), nullable=False, server_default="guide"),
-    Column("features", JSON, nullable=False, server_default="[]"),
     # When it last had an event stream, to the minute; until it has had one, when it first tried.
     Column("stream_seen_at", Instant),
     # The host name with which it was enrolled, once its node has been renamed.

@@ -9,10 +9,12 @@ import pytest
 from nanny_ops.cli.operator.server.certificate import CertificateDirectory
 from nanny_ops.control.admin import backup
 from nanny_ops.control.agents.store import agent_store, metrics_store, policy_store
+from nanny_ops.control.installation.checks import agents as agent_checks
 from nanny_ops.control.installation.checks import certificates, control_plane
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.schedules import run as schedule_run
+from nanny_ops.protocol.agents.version import MIN_AGENT_TEXT
 from tests.support import run_tasks
 from tests.unit.control.fleet.site import TEAM
 from tests.unit.control.installation.conftest import Forgotten
@@ -116,11 +118,31 @@ def test_only_the_last_reading_of_a_disk_counts(home: Forgotten) -> None:
         assert list(home.problems()) == codes
 
 
-def test_old_versions_are_named(home: Forgotten) -> None:
-    home.database.write_now(lambda tx: agent_store.change(tx, home.ids["pve2"], version="0.1.0"))
-    assert "missing on pve2 (0.1.0)." in home.problems()["agents_outdated"].detail
+def test_an_agent_below_the_minimum_is_announced_at_once_with_its_upgrade(home: Forgotten) -> None:
+    home.database.write_now(lambda tx: agent_store.change(tx, home.ids["pve2"], version="0.9.0"))
+    problem = home.problems()["agents_outdated"]
+    assert "Nothing is scanned or patched on pve2 (0.9.0)" in problem.cause
+    assert "'nanny-ops join'" in problem.advice
+    assert home.later(minutes=1) == ["agents_outdated"]
+
+
+def test_an_agent_that_is_only_older_than_the_control_plane_is_announced_after_a_week(
+    home: Forgotten, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(agent_checks, "__version__", "99.0.0")
+    home.database.write_now(lambda tx: agent_store.change(tx, home.ids["pve2"], version=f"{MIN_AGENT_TEXT}.0"))
+    assert "The fixes of 99.0.0 are missing on" in home.problems()["agents_outdated"].cause
+    assert (home.later(minutes=1), home.later(days=8)) == ([], ["agents_outdated"])
+
+
+def test_a_newer_agent_asks_for_an_upgrade_of_the_control_plane(home: Forgotten) -> None:
+    home.database.write_now(lambda tx: agent_store.change(tx, home.ids["pve2"], version="99.0.0"))
+    assert home.problems()["agents_newer"].advice == "Upgrade the control plane."
+
+
+def test_an_old_version_of_the_control_plane_is_announced(home: Forgotten) -> None:
     assert home.later(days=364) == []
-    assert home.later(days=8) == ["version_old", "agents_outdated"]
+    assert home.later(days=8) == ["version_old"]
 
 
 def test_the_command_for_a_new_mail_password_keeps_the_account(home: Forgotten) -> None:

@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.schedules import offline_schedule, schedule_service
 from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.errors import NotFound
@@ -68,6 +69,16 @@ def test_offline_run_is_adopted_after_an_outage_and_not_repeated(
     assert night.states() == [state]
     assert night.told().count("ran_offline") == 1
     assert "web1" not in night.begun()
+
+
+@pytest.mark.parametrize("version", ["0.9.0", ""])
+def test_only_a_current_agent_holds_orders(night: ScheduledFleet, tmp_path: Path, version: str) -> None:
+    night.add(offline=True)
+    assert issue(night, tmp_path)
+    before = night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
+    night.database.write_now(lambda tx: agent_store.change(tx, AGENT.id, version=version))
+    assert before != night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
+    assert issue(night, tmp_path) == []
 
 
 def test_an_excluded_guest_leaves_the_copy_of_its_agent(night: ScheduledFleet, tmp_path: Path) -> None:

@@ -3,7 +3,7 @@
 import pytest
 from pydantic import TypeAdapter, ValidationError
 
-from nanny_ops.protocol.agents.realtime import CHANNELS, HEARTBEAT, SILENCE, V1_CHANNELS, Connected, Subscribe
+from nanny_ops.protocol.agents.realtime import CHANNELS, HEARTBEAT, SILENCE, Connected, Subscribe
 
 
 def test_two_lost_heartbeats_do_not_end_a_stream() -> None:
@@ -11,8 +11,7 @@ def test_two_lost_heartbeats_do_not_end_a_stream() -> None:
 
 
 def test_there_are_the_two_channels_of_the_guide() -> None:
-    assert V1_CHANNELS == ("investigations", "patch_operations")
-    assert CHANNELS[:2] == V1_CHANNELS
+    assert CHANNELS[:2] == ("investigations", "patch_operations")
 
 
 def test_the_client_id_has_the_guides_spelling() -> None:
