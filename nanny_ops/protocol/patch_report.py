@@ -442,6 +442,8 @@ class PatchReport:
     rehearsal: Rehearsal | None = None
     #: How the job has ended, as a value of ``StepEnd``; empty if its outcome says all.
     end: Word = ""
+    #: With the end ``locked``: the name of the guest's lock; empty if only a task keeps it busy.
+    guest_lock: Word = ""
     #: State of the target before and after the job.
     found: LeftIn = ""
     left_in: LeftIn = ""

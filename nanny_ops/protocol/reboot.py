@@ -77,6 +77,8 @@ class RebootResult:
     after: Annotated[str, MaxLen(MARK_CAP)] = ""
     #: How it has ended, as a value of ``StepEnd``; empty if its outcome says all.
     end: Annotated[str, MaxLen(64)] = ""
+    #: With the end ``locked``: the name of the guest's lock; empty if only a task keeps it busy.
+    lock: Annotated[str, MaxLen(64)] = ""
     #: The pending changes of a guest that its reboot has applied.
     applied_changes: PendingChanges = field(default_factory=list)
     #: The trial boot of a node's new kernel; null if none was requested, or if the kernel did not change.

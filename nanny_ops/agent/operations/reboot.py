@@ -47,6 +47,7 @@ class Reboot(JobOperation[RebootRecord]):
             before=finding.before,
             after=finding.after,
             end=finding.end,
+            lock=finding.lock,
             applied_changes=finding.applied_changes,
             trial=finding.trial,
             lease=order.lease,

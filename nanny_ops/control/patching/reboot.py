@@ -106,6 +106,8 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             marks["applied_changes"] = [plain(change) for change in result.applied_changes]
         if result.trial is not None:
             marks["trial"] = msgspec.to_builtins(_printable(result.trial))
+        if result.lock:
+            marks["lock"] = plain(result.lock)
         return marks | {"end": plain(result.end)} if result.end else marks
 
     def to_record(self, order: StoredOrder) -> RebootRecord:

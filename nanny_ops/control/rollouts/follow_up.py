@@ -49,7 +49,7 @@ def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -
         case Next.REPEAT:
             transition.wait(run, target, "")
         case Next.AWAIT_LOCK if target.step != "probe":
-            transition.await_lock(run, target, lock.met_by(order))
+            transition.await_lock(run, target, lock.met_by(run, order))
         case Next.FOLLOW | Next.RETRY | Next.AWAIT_LOCK:
             _try_again(run, target, order, ended)
         case Next.CHECK:

@@ -10,11 +10,11 @@ from typing import NamedTuple
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.logic import order_end
 from nanny_ops.protocol.logic.order_end import BACKUP
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -50,9 +50,12 @@ def find(run: Run, target: Target, machine: Candidate) -> Wait | None:
     return Wait(target.awaited_lock, target.reason) if is_recent and target.awaited_lock else None
 
 
-def met_by(child: StoredOrder) -> Wait:
+def met_by(run: Run, child: StoredOrder) -> Wait:
     """Return the lock that an order has met; one whose name its result does not tell counts as a backup's."""
-    lock = order_end.lock_met(child.outcome or "", child.reason)
+    if child.kind == "reboot":
+        lock = (child.result or {}).get("lock")
+    else:
+        lock = (patch_store.report_of(run.tx, child.id) or {}).get("guest_lock")
     if not lock and child.request.get("served_storages"):  # of a patch or a reboot
         return Wait(BACKUP, f"Postponed until after the other targets. {child.reason}")
     return _wait_for(lock or BACKUP)

@@ -467,6 +467,8 @@ class JobResult:
     after: str = ""
     #: How a reboot has ended, as a value of ``StepEnd``; empty if its outcome says all.
     end: str = ""
+    #: With the end ``locked``: the name of the guest's lock; empty if only a task keeps it busy.
+    lock: str = ""
     #: The pending changes of a guest that its reboot has applied.
     applied_changes: list[str] = field(default_factory=list)
     #: The trial boot of a node's new kernel.

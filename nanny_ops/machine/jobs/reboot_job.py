@@ -206,7 +206,8 @@ class RebootRun:
                 end = None
             except ProxmoxError as locate_error:
                 reason = f"{reason} {locate_error.message}"
-        return JobResult(outcome=Outcome.BLOCKED.value, reason=f"{reason} Nothing was started.", end=end or "")
+        reason, lock = f"{reason} Nothing was started.", str(error.details.get("lock") or "")
+        return JobResult(outcome=Outcome.BLOCKED.value, reason=reason, end=end or "", lock=lock)
 
     def _execute_for_guest(self, guest: Guest, before: str, release: Callable[[], None]) -> JobResult:
         began = clock.parse_stamp(self.journal.facts.began)

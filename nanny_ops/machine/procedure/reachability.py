@@ -4,6 +4,7 @@ A guest that is migrated, or stopped for its backup, fails each step that runs i
 the guest, so a job asks here before it names its end.
 """
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from nanny_ops.errors import ProxmoxError, ProxmoxGone
@@ -51,6 +52,13 @@ def look(pve: PveGuest | None) -> Sight:
         return Sight(moved=f"Guest {pve.vmid} is being migrated.")
     sentence = f"Guest {pve.vmid} is busy: {busy}." if busy else ""
     return Sight(busy=sentence, is_stopped=status.get("status") == "stopped")
+
+
+def lock_of(pve: PveGuest | None) -> str:
+    """Return the name of a guest's lock; empty if it has none, or if Proxmox VE does not tell."""
+    with suppress(StepFailed, ProxmoxError):
+        return str(pve.status().get("lock") or "") if pve else ""
+    return ""
 
 
 def why_lost(context: JobContext) -> str:

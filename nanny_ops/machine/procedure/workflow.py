@@ -138,6 +138,7 @@ class Workflow:
         report = replace(
             notes,
             end=facts.end,
+            guest_lock=reachability.lock_of(context.pve) if facts.end == StepEnd.LOCKED else "",
             appliance=facts.appliance or notes.appliance,
             steps=context.journal.steps,
             probes=context.probes[:256],

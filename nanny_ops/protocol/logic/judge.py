@@ -132,10 +132,10 @@ class OrderFacts:
         if not self.began:
             return order_end.of_unbegun(self.outcome)
         if kind == "reboot":
-            return order_end.of_reboot(self.outcome, self.reason, result.get("end", ""))
+            return order_end.of_reboot(self.outcome, result.get("end", ""))
         if kind == "rollback":
             return order_end.of_rollback(self.outcome)
-        return order_end.of_patch(self.outcome, self.reason, self.report)
+        return order_end.of_patch(self.outcome, self.report)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,8 +3,6 @@
 An agent names the end itself where the outcome is not enough. Otherwise the end follows from the outcome.
 """
 
-import re
-
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -12,9 +10,6 @@ from nanny_ops.protocol.patch_report import PatchReport
 
 #: Proxmox VE's name for the lock of a backup.
 BACKUP = "backup"
-#: How agents of all releases say that they found a guest locked, or its backup running. A result has no field for the
-#: name of the lock, so these words of ``machine.proxmox`` must stay.
-_LOCKED = re.compile(r"is locked \((?P<lock>[\w-]+)\)|the task vzdump is running")
 #: The ends of an order whose guest was not there to be changed.
 _ABSENT: dict[str, StepEnd] = {Outcome.TARGET_LOST: StepEnd.MOVED, Outcome.TARGET_STOPPED: StepEnd.NOT_RUNNING}
 _AS_ITS_OUTCOME = frozenset({StepEnd.DONE, StepEnd.NOTHING_TO_DO, StepEnd.FAILED, StepEnd.FAILED_UNCHANGED})
@@ -32,7 +27,7 @@ _OF_ROLLBACK: dict[str, StepEnd] = {
 }
 
 
-def of_patch(outcome: str, reason: str, report: PatchReport) -> StepEnd:
+def of_patch(outcome: str, report: PatchReport) -> StepEnd:
     """Return the end of a patch or a dry run."""
     failed_at_preflight = any(step.name == "preflight" and step.outcome == "failed" for step in report.steps)
     if failed_at_preflight and report.end == StepEnd.NO_WAY_BACK:
@@ -41,8 +36,6 @@ def of_patch(outcome: str, reason: str, report: PatchReport) -> StepEnd:
         return named
     if outcome in GOOD:
         return StepEnd.DONE
-    if lock_met(outcome, reason):
-        return StepEnd.LOCKED
     if failed_at_preflight and outcome in _ABSENT:
         return _ABSENT[outcome]
     if report.end == StepEnd.FAILED_UNCHANGED:
@@ -50,7 +43,7 @@ def of_patch(outcome: str, reason: str, report: PatchReport) -> StepEnd:
     return _AFTER_ROLLBACK.get(outcome, StepEnd.FAILED)
 
 
-def of_reboot(outcome: str, reason: str, end: str) -> StepEnd:
+def of_reboot(outcome: str, end: str) -> StepEnd:
     """Return the end of a reboot.
 
     A failure without a named end is no firm evidence, since a storage that is down also keeps a guest from starting.
@@ -59,8 +52,6 @@ def of_reboot(outcome: str, reason: str, end: str) -> StepEnd:
         return named
     if outcome in GOOD:
         return StepEnd.DONE
-    if lock_met(outcome, reason):
-        return StepEnd.LOCKED
     return StepEnd.FAILED
 
 
@@ -76,14 +67,6 @@ def of_unbegun(outcome: str) -> StepEnd:
     if outcome == Outcome.EXPIRED:
         return StepEnd.NOT_FETCHED
     return StepEnd.MOVED if outcome == Outcome.TARGET_LOST else StepEnd.FAILED
-
-
-def lock_met(outcome: str, reason: str) -> str:
-    """Return the name of the lock because of which an order has changed nothing; empty for any other end."""
-    found = _LOCKED.search(reason) if outcome in {Outcome.BLOCKED, Outcome.UNPROTECTED} else None
-    if found is None:
-        return ""
-    return found["lock"] or BACKUP
 
 
 def _named(value: str) -> StepEnd | None:

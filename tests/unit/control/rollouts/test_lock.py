@@ -7,15 +7,13 @@ import pytest
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import lock
-from nanny_ops.errors import GuestLocked
-from nanny_ops.machine.proxmox import power
-from nanny_ops.protocol.logic import order_end
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
+from nanny_ops.protocol.patch_report import PatchReport
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
 from tests.unit.control.rollouts.site import ONE_BY_ONE
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
-from tests.unit.machine.proxmox.recorded import Recorded, refused
 
 
 @pytest.mark.safeguard
@@ -60,14 +58,14 @@ def test_a_lock_that_stays_is_missed_with_advice(sim: SimulatedFleet, lock: str,
     assert "pct unlock" in sim.targets(key)["db"].reason
 
 
-@pytest.mark.parametrize("busy", ["it is locked (backup)", "the task vzdump is running"])
+@pytest.mark.parametrize("name", ["backup", ""])
 def test_a_lock_that_only_the_agent_sees_is_tried_again(
-    sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch, busy: str
+    sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
-    usual, reason = simulated_fleet._patch_result, f"The container 100 is still busy after 300 s: {busy}."
+    usual, report = simulated_fleet._patch_result, PatchReport(end=StepEnd.LOCKED, guest_lock=name)
 
     def result(job: Job) -> ResultMetadata:
-        return replace(usual(job), reason=reason if job.machine.outcome == "blocked" else "")
+        return replace(usual(job), report=report) if job.machine.outcome == "blocked" else usual(job)
 
     def unlock(_tx: Tx) -> None:
         sim.machines["test"].outcome = "ok"
@@ -80,6 +78,19 @@ def test_a_lock_that_only_the_agent_sees_is_tried_again(
     assert sim.get(key).outcome == "ok"
     assert sim.begun()[:7] == ["test", "web1", "web2", "db", "mail", "wiki", "test"]
     assert sim.begun().count("test") <= HOUR / lock.RETRY.total_seconds()
+
+
+def test_the_target_names_the_lock_that_its_agent_has_met(sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch) -> None:
+    usual, report = simulated_fleet._patch_result, PatchReport(end=StepEnd.LOCKED, guest_lock="disk")
+    monkeypatch.setattr(
+        simulated_fleet,
+        "_patch_result",
+        lambda job: replace(usual(job), report=report) if job.machine.outcome == "blocked" else usual(job),
+    )
+    sim.machines["test"].outcome = "blocked"
+    key = sim.start(rings=ONE_BY_ONE)
+    sim.run()
+    assert "(disk)" in sim.targets(key)["test"].reason
 
 
 @pytest.mark.safeguard
@@ -109,15 +120,3 @@ def test_locked_guest_does_not_block_the_next_scheduled_run(night: ScheduledFlee
     night.run(DAY)
     assert sorted(night.begun()) == ["web1", "web2", "web2"]
     assert "halted" not in night.events()
-
-
-def test_the_lock_is_recognised_in_each_sentence_of_the_present_agent() -> None:
-    guest = power.Guest("pve1", "lxc", 100)
-    locked = Recorded().say(f"{guest.path}/status/current", {"lock": "backup"})
-    dumping = Recorded().say(f"{guest.path}/status/current", {})
-    dumping.say("nodes/pve1/tasks", [{"id": "100", "type": "vzdump"}])
-    with pytest.raises(GuestLocked) as reboot:
-        power.ready(locked, guest)
-    refusal = refused(500, "CT is locked (backup)")
-    for reason in (power.busy(locked, guest), power.busy(dumping, guest), reboot.value.message, refusal.message):
-        assert order_end.lock_met("blocked", reason) == "backup", reason

@@ -18,7 +18,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import ServiceChange, Watch
+from nanny_ops.protocol.patch_report import PatchReport, ServiceChange, Watch
 from nanny_ops.protocol.rollout import RolloutAction
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
@@ -340,8 +340,8 @@ def test_a_second_patch_that_is_repeated_keeps_its_limit_and_the_rollback_in_the
     def result(job: Job) -> ResultMetadata:
         if job.kind != "apply" or len(patches(fleet)) != 2:
             return usual(job)
-        outcome, reason = ("blocked", "CT 100 is locked (backup)") if is_locked else ("unprotected", "No space.")
-        return ResultMetadata(operation_id=job.order.id, success=False, outcome=outcome, reason=reason, claim="c")
+        outcome, report = ("blocked", PatchReport(end="locked")) if is_locked else ("unprotected", None)
+        return ResultMetadata(operation_id=job.order.id, success=False, outcome=outcome, report=report, claim="c")
 
     monkeypatch.setattr(fleet, "_result", result)
     rollout = start(fleet)

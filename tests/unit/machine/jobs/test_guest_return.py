@@ -153,7 +153,8 @@ def test_a_lock_that_comes_just_before_the_shutdown_ends_as_locked(tmp_path: Pat
             rig.pve.state.update(VMID, lock="backup")
 
     rig.pve.before_request = lock
-    assert rig.reboot().end == StepEnd.LOCKED
+    result = rig.reboot()
+    assert (result.end, result.lock) == (StepEnd.LOCKED, "backup")
     assert rig.pending == []
 
 

@@ -40,7 +40,7 @@ def test_only_a_step_that_has_changed_nothing_is_repeated() -> None:
     ],
 )
 def test_the_end_of_a_patch(outcome: str, report: PatchReport, end: StepEnd) -> None:
-    assert order_end.of_patch(outcome, "", report) is end
+    assert order_end.of_patch(outcome, report) is end
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_the_end_of_a_patch(outcome: str, report: PatchReport, end: StepEnd) -> 
     ],
 )
 def test_a_guest_that_its_reboot_leaves_stopped(named: str, follows: Next) -> None:
-    assert step_end.follows(order_end.of_reboot("target_stopped", "", named)) is follows
+    assert step_end.follows(order_end.of_reboot("target_stopped", named)) is follows
 
 
 def test_exactly_these_ends_roll_back() -> None:
