@@ -367,3 +367,9 @@ def test_a_guest_with_a_bind_mount_needs_room_for_a_snapshot_only_if_that_may_sk
     node = GuestNode(can_snapshot=False, conf=GuestNode().conf | {"mp0": "/tank/media,mp=/media"})
     context = Play(tmp_path, Plan(protect="prefer-snapshot", bind_snapshots=is_allowed), node).context()
     assert storage_room.will_get_snapshot(context, context.pve) is is_allowed
+
+
+def test_the_report_names_the_lock_of_the_guest(tmp_path: Path) -> None:
+    workflow = Play(tmp_path, PREFER, GuestNode(lock="disk")).workflow()
+    report = workflow.report(workflow.run())
+    assert (report.end, report.guest_lock) == (StepEnd.LOCKED, "disk")
