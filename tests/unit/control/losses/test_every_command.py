@@ -49,8 +49,7 @@ STORIES = {
         cve disable; supply add small --type node --currency EUR --monthly-rate 1; supply remove <supply_options>
     """,
     "orders": """
-        snapshot prune --keep 0; task cancel <operations>; patch web1 --yes --no-wait; patch cancel <operations>
-        patch release <operations>; rollout abort <rollouts>
+        patch cancel <patch>; patch release <patch>; snapshot prune --keep 0; task cancel <operations>
         reboot web1 --yes --no-wait; task cancel <operations>
         task run reboot pve1; task cancel <operations>; patch --all --yes --no-wait
         rollout pause <rollouts>; rollout resume <rollouts>; rollout skip-ring <rollouts>
@@ -147,8 +146,10 @@ def _check_dry_run(site: Site, line: str, before: Rows) -> None:
 
 def silent_losses(site: Site, story: str) -> dict[str, list[str]]:
     """Run lines; return what each has destroyed without a word."""
-    found, before = {}, site.rows()
     latest = {"soon": f"{site.control.clock().year + 1}-01-01", "key": "A" * 43 + "="}
+    if "<patch>" in story:  # no command starts a single patch task
+        latest["patch"] = site.api.post("/api/patches", json={"guest": "web1", "mode": "apply"}).json()["id"]
+    found, before = {}, site.rows()
     with_dry_run = [path for path, command in cli_commands.every().items() if isinstance(command, WithDryRun)]
     for pattern in lines_of(story):
         line = pattern.replace("<", "{").replace(">", "}").format_map(latest)
