@@ -17,8 +17,6 @@ from nanny_ops.protocol.updater import UPDATER
 _DOWN = ("service", "cluster", "port", "socket")
 #: Sources whose programs a unit only uses to prepare or to launch its own program.
 _LAUNCHERS = frozenset({"bash", "busybox", "coreutils", "dash", "dpkg", "procps", "sudo", "systemd", "util-linux"})
-#: The report of a crash by systemd, as agents before 0.9.0 quote it.
-_CRASH = re.compile(r"(\S+: )?Main process exited, code=dumped, status=\d+/(SEGV|ABRT|ILL|BUS|FPE)( \(signal \w+\))?")
 #: An exit code gives no reason, and a line number points into a configuration file.
 _NO_REASON = re.compile(r"(?i)process exited|failed with result|exited with|\bline \d")
 _PATH = re.compile(r"(?<![\w.])/[\w.@+/-]+")
@@ -78,7 +76,7 @@ def direct(symptom: Regression) -> Cause | None:
         return Cause(updates, "load")
     if not (updates := _one_update(own_updates(symptom), symptom)):
         return None
-    if _has_crashed(symptom):
+    if symptom.how_ended == CRASHED:
         return Cause(updates, "crash")
     return Cause(updates, "start") if _does_not_start(symptom) else None
 
@@ -97,12 +95,6 @@ def _cannot_load(symptom: Regression) -> bool:
     """Return whether the quoted error says that a file of a package cannot be loaded."""
     may_quote_client = symptom.signal not in (*_DOWN, "job")
     return load_errors.is_packaged(load_errors.failed_file(symptom.quote, whole_line=may_quote_client))
-
-
-def _has_crashed(symptom: Regression) -> bool:
-    if symptom.how_ended is not None:
-        return symptom.how_ended == CRASHED
-    return symptom.signal in (*_DOWN, "job", "process") and _CRASH.fullmatch(symptom.quote) is not None
 
 
 def _does_not_start(symptom: Regression) -> bool:

@@ -73,7 +73,7 @@ def test_request_text_in_a_log_line_gives_no_cause(signal: str, line: str, text:
 @pytest.mark.parametrize(
     ("found", "evidence"),
     [
-        (symptom("process", SEGV), "crash"),
+        (symptom("process", SEGV), None),
         (symptom("process", SEGV, how_ended=""), None),
         (symptom("service", "assertion failed", how_ended=CRASHED), "crash"),
         (symptom("service", "PANIC: could not write: No space left on device", how_ended=CRASHED), None),
@@ -104,7 +104,7 @@ def test_an_updated_program_is_the_cause_if_it_crashes_or_cannot_start(found: Re
     ],
 )
 def test_a_crash_has_no_cause_unless_one_unchanged_updated_program_crashed(fields: dict) -> None:
-    assert cause(symptom("process", SEGV, **fields)) is None
+    assert cause(symptom("process", SEGV, how_ended=CRASHED, **fields)) is None
 
 
 @pytest.mark.parametrize(

@@ -70,6 +70,13 @@ def test_a_hold_stays_if_the_error_names_a_file_of_the_update(database: Database
     assert [one.regressions[0].held for one in histories(database, stored)] == [[("app", "2")], [], []]
 
 
+def test_a_hold_stays_if_the_error_quotes_a_crash_and_has_no_other_cause(database: Database) -> None:
+    quote = "app.service: Main process exited, code=dumped, status=11/SEGV"
+    cases = ({}, {"is_weak": True}, {"other_cause": "A disk is full."}, {"signal": "request"}, {"how_ended": ""})
+    stored = [{"regressions": [known({"why": "unit"}, quote=quote, **fields)]} for fields in cases]
+    assert [one.regressions[0].held for one in histories(database, stored)] == [[("app", "2")]] * 2 + [[]] * 3
+
+
 def test_current_and_odd_rows_stay_as_they_are(database: Database) -> None:
     current = {"search": {"pools": [], "found": VERSIONS}, "regressions": [known({"why": "named"}) | {"confirmed": []}]}
     odd = [None, 7, ["a"], {"search": None}, {"search": {"pool": 1}}, {"regressions": [{}, 1]}, {"before": "\0\ud800"}]

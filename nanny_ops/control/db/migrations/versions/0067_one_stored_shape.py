@@ -5,6 +5,7 @@ No table changes. A row or a part of a row that has none of the known shapes sta
 
 import json
 import logging
+import re
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -33,6 +34,9 @@ KINDS = {
 }
 #: The signals that have no successes, so that their end proves nothing.
 SILENT = ("process", "error_line")
+#: The report of a crash by systemd, as agents before 0.9.0 quote it, and the signals whose quote can be trusted.
+CRASH = re.compile(r"(\S+: )?Main process exited, code=dumped, status=\d+/(SEGV|ABRT|ILL|BUS|FPE)( \(signal \w+\))?")
+OF_PROGRAMS = ("service", "cluster", "port", "socket", "job", "process")
 #: What JSON of another shape raises.
 ODD = (AttributeError, IndexError, KeyError, TypeError, ValueError)
 #: Rows that are read at once.
@@ -96,7 +100,7 @@ def _status(body: Json) -> Json:
     history = _with_pools(history)
     if symptoms := history.get("regressions"):
         convert = partial(_with_cause, history.get("downgraded") or [])
-        history = history | {"regressions": [_if_known(convert, known) for known in symptoms]}
+        history = history | {"regressions": [_if_known(_with_evidence, _if_known(convert, one)) for one in symptoms]}
     return body | {"setback": history}
 
 
@@ -138,6 +142,19 @@ def _with_cause(downgraded: list[list[str]], known: Json) -> Json:
     if "confirmed" in known:
         return known
     return {"confirmed": _confirmed(known["symptom"], downgraded), "named_earlier": _named(known["symptom"]), **known}
+
+
+def _with_evidence(known: Json) -> Json:
+    """Put what an agent before 0.9.0 has said in sentences into the fields ``how_ended`` and ``is_weak``."""
+    symptom = known["symptom"]
+    if symptom.get("how_ended") is not None:
+        return known
+    found: Json = {}
+    if bool(symptom.get("is_weak")) != (has_other_cause := bool(symptom.get("other_cause"))):
+        found["is_weak"] = has_other_cause
+    if symptom["signal"] in OF_PROGRAMS and CRASH.fullmatch(symptom.get("quote", "")):
+        found["how_ended"] = "crashed"
+    return known | {"symptom": symptom | found}
 
 
 def _named(symptom: Json) -> list[list[str]]:

@@ -12,6 +12,7 @@ from nanny_ops.control.db.tables.proxmox import guests, snapshots
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.failure import story
 from nanny_ops.control.patching.store.failure_history_store import KEY
+from nanny_ops.protocol import record_text
 from nanny_ops.protocol.condition import WORDS, Condition
 from nanny_ops.protocol.views.fleet import GuestRow
 from tests.fakes.simulated_fleet import TEAM
@@ -44,7 +45,7 @@ def test_only_a_guest_that_needs_attention_has_a_next_step(sim: TroubledFleet, f
 def test_the_story_of_a_rollback_ends_with_a_newer_version(sim: TroubledFleet, fleet: TestClient) -> None:
     sim.leave("shop", "works")
     told = record(fleet).story
-    assert told.lines()[1] == "Failure: before the rollback: app.service has failed"
+    assert record_text.labelled(told.as_record())[1] == "Failure: before the rollback: app.service has failed"
     assert told.log_line == LOG_LINE
     assert "shop-app 2" in told.cause
     assert told.held_names() == "shop-app 2"
