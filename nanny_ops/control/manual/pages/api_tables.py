@@ -83,7 +83,7 @@ def _record(name: str, schema: Schema, kind: type | None, schemas: Schema) -> st
         shown = f"**`{field}`**" if field in needed else f"`{field}`"
         remark = remarks.get(field, "")
         if PLAIN_REQUIRED in held:
-            remark = f"{remark} Required unless the request is careful.".strip()
+            remark = f"{remark} Required unless the request is careful or for a schedule.".strip()
         rows.append(f"| {shown} | {_type(held, schemas)} | {cell(remark)} |")
     if not rows:
         return f"\n## {name}\n\n{text}\n\n{_type(schema, schemas)}\n"
