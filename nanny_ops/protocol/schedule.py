@@ -13,6 +13,8 @@ from nanny_ops.protocol.window import MAX_DURATION, Description, Name, Occurrenc
 #: ``blocked``: earlier work is halted or paused. ``failed``: nothing could be started. ``missed``: no control plane
 #: ran during the occurrence. ``offline``: the same, but agents opened it.
 RunState = Literal["open", "closed", "skipped", "missed", "offline", "blocked", "failed"]
+#: In the ``reset`` of a change: each default safeguard that is switched off.
+SAFEGUARDS = "safeguards"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -77,7 +77,7 @@ async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:
     form, sent = await visit.request.form(), await texts(visit)
     if act is Act.CHANGE_SCHEDULE:
         schedule = await schedule_api.get_schedule(keys[0], visit.person, visit.control)
-        return asdict(await schedule_form_pages.read_definition(visit, schedule, form))
+        return await schedule_form_pages.read_request(visit, schedule, form)
     if act is Act.CHANGE_WINDOW:
         window = await window_api.get_window(keys[0], visit.person, visit.control)
         return asdict(window_pages.read_definition(window, form))

@@ -1,12 +1,15 @@
 """A change of a schedule keeps the stored value of each field that it leaves out."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import asdict, fields
 from typing import Any
 
 from nanny_ops.control.patching import safeguards
+from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.schedule import SAFEGUARDS, ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 
 Json = dict[str, Any]
@@ -16,11 +19,32 @@ _TIMING = frozenset({"time", "time_zone", "duration_seconds", "blackouts"})
 _OFF = asdict(ScheduleRequest(name="", window="", policy=PatchTerms(mode="apply")))
 _RUN = frozenset(field.name for field in fields(safeguards.Run))
 _POLICY = frozenset(field.name for field in fields(safeguards.Policy)) | {"optional_safeguards"}
+#: The fields that a change can reset. The selection and the mode have no default that is safe for a stored schedule.
+_RESETTABLE = frozenset(
+    {field.name for field in fields(RolloutTerms)}
+    | {f"policy.{field.name}" for field in fields(PatchTerms)}
+    | {f"maintenance.{field.name}" for field in fields(MaintenanceOptions)}
+) - {*_PARTS, "select", "all", "policy.mode"}
+#: What the console calls the safeguards that a schedule lacks.
+_WORDS = {
+    "protect": "a snapshot or backup",
+    "probes": "the health check",
+    "restart_services": "restarts of services",
+    "save_packages": "saved packages",
+    "undo_losses": "the rollback after a failed service",
+    "auto_downgrade": "the downgrade of a faulty update",
+    "rings": "a canary",
+    "versions": "tested versions",
+    "after_failure": "continuing after a failure",
+    "recheck_minutes": "a second health check before the report",
+    "max_rollbacks": "the search for a faulty update in the same run",
+}
 
 
 def completed(sent: Mapping[str, Any], stored: ScheduleRequest, own: WindowRequest | None) -> Json:
     """Return the whole definition for a change whose JSON has passed validation; ``own`` is the schedule's window."""
-    kept = _still_applying(asdict(stored), sent)
+    reset = sent.get("reset", ())
+    kept = _without(_still_applying(asdict(stored), sent), reset)
     found = kept | dict(sent) | _timing(sent, own) | _selection(sent, kept)
     for part in _PARTS:
         if kept[part] is not None and sent.get(part) is not None:
@@ -29,9 +53,32 @@ def completed(sent: Mapping[str, Any], stored: ScheduleRequest, own: WindowReque
     if policy["mode"] != "apply" and "reboot" not in sent:
         found["reboot"] = "never"
     filled = safeguards.schedule(found | {"careful": False})
-    if "probes" in kept["policy"] and policy["probes"] == kept["policy"]["probes"]:
+    if "probes" in kept["policy"] and policy["probes"] == kept["policy"]["probes"] and SAFEGUARDS not in reset:
         filled["policy"]["probes"] = policy["probes"]  # also if its owner has left out the health check
     return filled | {"careful": sent.get("careful")}
+
+
+def lacking(stored: ScheduleRequest) -> list[str]:
+    """Return in words the default safeguards that a schedule which installs has switched off."""
+    if stored.policy.mode != "apply":
+        return []
+    old, new = asdict(stored), completed({"reset": [SAFEGUARDS]}, stored, None)
+    old, new = old | old["policy"], new | new["policy"]
+    return [words for name, words in _WORDS.items() if old[name] != new[name]]
+
+
+def _without(stored: Json, reset: Iterable[str]) -> Json:
+    """Return the stored fields without those that return to their default. Raises ValidationFailed."""
+    paths = set(reset) - {SAFEGUARDS}
+    if unknown := sorted(paths - _RESETTABLE):
+        problem = f"'{unknown[0]}' cannot be reset; name a field such as 'reboot' or 'policy.protect'."
+        raise ValidationFailed(f"reset: {problem}", field="reset")
+    found = {name: value for name, value in stored.items() if name not in paths}
+    for part in filter(stored.get, _PARTS):
+        found[part] = {name: value for name, value in stored[part].items() if f"{part}.{name}" not in paths}
+    if "policy.protect" in paths and not found["policy"].get("backup_storage"):
+        found["policy"].pop("backup_storage", None)
+    return found
 
 
 def _still_applying(stored: Json, sent: Mapping[str, Any]) -> Json:
@@ -39,7 +86,7 @@ def _still_applying(stored: Json, sent: Mapping[str, Any]) -> Json:
     old, new = stored["policy"], stored["policy"] | sent.get("policy", {})
     work = safeguards.work_of(stored | dict(sent))
     is_other_work = work != safeguards.work_of(stored)
-    if is_other_work or (old["mode"], new["mode"]) == ("dry-run", "apply"):
+    if is_other_work or (old["mode"], new["mode"]) == ("dry-run", "apply") or SAFEGUARDS in sent.get("reset", ()):
         old = {name: value for name, value in old.items() if name not in _POLICY or value != _OFF["policy"][name]}
         stored = {
             name: value

@@ -3,7 +3,7 @@
 # ruff: noqa: ARG001  options are read from the context, which knows whether they were typed
 
 import sys
-from dataclasses import asdict, fields
+from dataclasses import asdict
 from functools import cache, partial
 from typing import Annotated, Any
 
@@ -14,7 +14,6 @@ from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.run_options import with_options
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.schedules import (
-    dry_run_option,
     exclusion_list,
     schedule_help,
     schedule_option,
@@ -26,12 +25,12 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
 from nanny_ops.cli.operator.windows.window_view import show_list
+from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import AsJson, Limit, show_one, warn
 from nanny_ops.cli.terminal.value_format import written
 from nanny_ops.client import Client
 from nanny_ops.errors import Forbidden, NannyError, SettingsError
-from nanny_ops.protocol.logic import careful as careful_defaults
-from nanny_ops.protocol.schedule import ScheduleRequest, ScheduleRun
+from nanny_ops.protocol.schedule import ScheduleRun
 from nanny_ops.protocol.text.choice import refusal
 
 app = Noun("Schedules for recurring patch runs.")
@@ -55,23 +54,18 @@ Zone = Annotated[
     typer.Option("--time-zone", help="Time zone; by default that of the nodes.", rich_help_panel=PANEL),
 ]
 DryRun = Annotated[
-    bool, typer.Option("--preview", help="Only show what would happen; store nothing.", rich_help_panel=PANEL)
+    bool,
+    typer.Option("--preview", "--dry-run", help="Only show what would happen; store nothing.", rich_help_panel=PANEL),
 ]
 Careful = Annotated[
-    bool | None,
-    typer.Option(
-        help="Use a canary, snapshot, health check and rollback, and reboot if required; implied by a TIME.",
-        rich_help_panel=PANEL,
-    ),
+    bool, typer.Option("--careful", help="Install, and reboot if required; the default.", rich_help_panel=PANEL)
 ]
 Upgrade = Annotated[bool, typer.Option("--careful", help=ADD_SAFEGUARDS, rich_help_panel=PANEL)]
 Apply = Annotated[
-    bool,
+    bool | None,
     typer.Option(
         "--apply/--scan-only",
-        " /--dry-run",
-        help="Whether the runs install updates, or only scan for them. A TIME or --careful implies installing. "
-        "--dry-run also stores the schedule; use --preview to store nothing.",
+        help="Whether the runs install updates (the default), or only scan for them.",
         show_default=False,
         rich_help_panel=PANEL,
     ),
@@ -87,7 +81,6 @@ Unset = Annotated[
     ),
 ]
 NewTime = Annotated[list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")]
-Yes = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.", rich_help_panel=PANEL)]
 #: The help of commands with the options of a rollout has no room for a line of its own.
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=PANEL)]
 NOT_STORED = "was not stored. It would run"
@@ -107,7 +100,7 @@ def add(
     schedule: Name,
     time: Start = None,
     window: Annotated[str, typer.Option(help="The name of its window.", rich_help_panel=PANEL)] = "",
-    careful: Careful = None,
+    careful: Careful = False,
     length: Length = None,
     time_zone: Zone = None,
     only_preview: DryRun = False,
@@ -123,7 +116,7 @@ def add(
     ignore_services: maintenance_option.IgnoreServices = False,
     kernel_trial: maintenance_option.KernelTrial = False,
     migration_timeout: maintenance_option.MigrationTimeout = "2h",
-    apply: Apply = False,
+    apply: Apply = None,
     as_json: Json = False,
     **given: Any,
 ) -> None:
@@ -134,22 +127,10 @@ def add(
     name, start = (schedule, " ".join(time or ())) if window else schedule_option.name_and_time(schedule, time or ())
     if bool(window) == bool(start):
         raise SettingsError("Give either a time, as in 'nanny-ops schedule add all-guests sat 02:00', or --window.")
-    typed, is_careful = typed_options(context), bool(start) if careful is None else careful
-    terms = careful_defaults.schedule if is_careful else careful_defaults.plain_schedule
-    request = terms(
-        schedule_option.given_terms(typed if is_careful else {"apply": apply, **typed})
-        | _without_none(name=name, description=description, offline=offline)
-        | {"maintenance": schedule_option.to_maintenance(None, typed)}
-    )
-    request |= _when(window, start, length, time_zone) | ({"careful": True} if is_careful else {})
-    if not (request.get("select") or request.get("all")):
-        raise SettingsError("Select the targets with --guest, --tag, --node or the like, or give --all.")
-    if request["maintenance"] is None:
-        patch_choice.explain(
-            request.get("select", {}), request["policy"], installs=request["policy"]["mode"] == "apply"
-        )
-    if not (only_preview or as_json):
-        dry_run_option.confirm(context)
+    request = schedule_option.to_new(typed_options(context)) | _when(window, start, length, time_zone)
+    request |= _without_none(name=name, description=description, offline=offline, careful=careful or None)
+    if not maintenance:
+        patch_choice.explain(request.get("select", {}), request.get("policy", {}), installs=apply is not False)
     with connect() as client:
         guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
         added = client.add_schedule(request, dry=only_preview)
@@ -157,7 +138,6 @@ def add(
         schedule_view.show_preview(added, NOT_STORED, as_json=as_json)
     else:
         schedule_view.show_stored(added, "added", as_json=as_json)
-        dry_run_option.warn_if_typed(context, added)
 
 
 @app.command("list")
@@ -208,8 +188,7 @@ def change(
     ignore_services: maintenance_option.IgnoreServices = False,
     kernel_trial: maintenance_option.KernelTrial = False,
     migration_timeout: maintenance_option.MigrationTimeout = "2h",
-    apply: Apply = False,
-    yes: Yes = False,
+    apply: Apply = None,
     as_json: Json = False,
     **given: Any,
 ) -> None:
@@ -219,29 +198,17 @@ def change(
     """
     time = schedule_option.new_time(start or (), time)
     typed, (reset, ended) = typed_options(context), _to_unset(context, unset)
-    if not (only_preview or yes or as_json):
-        dry_run_option.confirm(context)
     with connect() as client:
         stored = client.schedule(schedule)
         guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
-        old = asdict(stored)
-        time = time and time_of_day.moved(old["time"] or "", time)
-        request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
+        request = schedule_option.to_change(asdict(stored), typed, reset, ended)
+        request |= _when(window or "", time_of_day.moved(stored.time or "", time) if time else "", length, time_zone)
         request |= _without_none(name=rename, description=description, offline=offline)
-        request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)
-        exclusion_list.end(request, ended, stored.guest_names)
-        schedule_option.apply_terms(request, typed, reset)
-        if careful:
-            request = careful_defaults.completed(request)
-            schedule_option.apply_terms(request, typed, reset)  # what is typed goes before a default
-            request["maintenance"] = schedule_option.to_maintenance(request["maintenance"], typed, reset)
-        request |= _new_when(old, window or "", time or "", length, time_zone)
         changed = client.replace_schedule(stored.id, request, dry=only_preview)
     if only_preview:
         schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)
     else:
         schedule_view.show_stored(changed, "changed", as_json=as_json)
-        dry_run_option.warn_if_typed(context, changed)
 
 
 @app.command("pause")
@@ -282,7 +249,7 @@ def run_now(
     schedule: Name,
     duration: Annotated[str, typer.Option(help="Length of the window that opens now.", metavar="DURATION")] = "4h",
     force: Annotated[bool, typer.Option("--force", help="Run even during a blackout.")] = False,
-    watch: Annotated[bool, typer.Option("--watch", help="Follow the run until it ends.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", help="Follow the run; exit code 1 if it needs attention.")] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what the next run will do.")] = False,
     as_json: AsJson = False,
 ) -> None:
@@ -297,10 +264,15 @@ def run_now(
             rollout_view.follow(client, client.rollout(run.rollout_id), as_json=as_json)
         elif watch and run and run.maintenance_id:
             maintenance_view.follow(client, run.maintenance_id, as_json=as_json)
+            needs_attention = bool(client.report(run.id).needs_attention)
             if not as_json:
-                rollout_view.show_report_hint(run.id, needs_attention=bool(client.report(run.id).needs_attention))
+                rollout_view.show_report_hint(run.id, needs_attention=needs_attention)
+            if needs_attention:
+                raise typer.Exit(exit_codes.FAILED)
         else:
             schedule_view.show_started(started, as_json=as_json)
+            if run and (run.state in {"blocked", "failed"} or (watch and client.report(run.id).needs_attention)):
+                raise typer.Exit(exit_codes.FAILED)
 
 
 @app.command("runs")
@@ -380,21 +352,12 @@ def _to_unset(context: typer.Context, unset: list[str] | None) -> tuple[list[str
     return reset, list(dict.fromkeys(ended))
 
 
-def _new_when(old: dict[str, Any], window: str, time: str, length: str | None, time_zone: str | None) -> dict[str, Any]:
-    """Return the fields that say when a changed schedule runs; a schedule with a time keeps what was not typed."""
-    if not (time or (old["time"] and not window and (length or time_zone))):
-        return _when(window, time, length, time_zone)
-    kept = {"window": "", "time_zone": old["time_zone"], "duration_seconds": old["duration_seconds"]}
-    return kept | _when(window, time or old["time"], length, time_zone)
-
-
 def _when(window: str, time: str, length: str | None, time_zone: str | None) -> dict[str, Any]:
     """Return the fields of the given options that say when a schedule runs."""
     if length is not None and not parse_duration(length):
         raise SettingsError("--duration: a window needs a length, such as 4h.")
     seconds = parse_duration(length) if length else None
-    found = _without_none(window=window or None, time=time or None, duration_seconds=seconds, time_zone=time_zone)
-    return found | ({"careful": False} if time else {})  # the request is complete
+    return _without_none(window=window or None, time=time or None, duration_seconds=seconds, time_zone=time_zone)
 
 
 def _without_none(**values: Any) -> dict[str, Any]:

@@ -3,10 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from typer.core import TyperOption
-
 from nanny_ops.cli.operator.support.command_group import HELP_ALL, NounCommand
-from nanny_ops.protocol.logic import careful
 
 #: The options that the short help explains, as they are typed.
 EVERYDAY = {
@@ -19,20 +16,12 @@ EVERYDAY = {
     "--time-zone ZONE": "Such as Europe/Berlin; by default that of the nodes.",
     "--preview": "Only show what would happen; store nothing.",
 }
-#: By parameter.
-_CAREFUL = careful.POLICY | careful.ROLLOUT | careful.SCHEDULE | {"recheck": f"{careful.SCHEDULE['recheck_minutes']}m"}
 
 
 def with_examples(examples: Sequence[str], options: Mapping[str, str] = EVERYDAY) -> type[NounCommand]:
     """Return a command whose ``--help`` has these examples and options; ``--help-all`` has all options."""
 
     class WithExamples(NounCommand):
-        def __init__(self, *args: Any, **more: Any) -> None:
-            super().__init__(*args, **more)
-            for option in self.params:
-                if isinstance(option, TyperOption) and option.name in _CAREFUL and not option.is_flag:
-                    option.help = f"{option.help} With a TIME or --careful, the default is {_CAREFUL[option.name]}."
-
         def format_help(self, ctx: Any, formatter: Any) -> None:
             """Write the short help, unless the full one is asked for."""
             if ctx.meta.get(HELP_ALL):

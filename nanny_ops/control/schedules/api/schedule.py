@@ -3,7 +3,7 @@
 import base64
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from datetime import datetime
 from typing import Annotated, Any, ClassVar, NamedTuple
 
@@ -97,6 +97,9 @@ class ScheduleDefinition(ScheduleRequest):
     duration_seconds: Annotated[int, Ge(0), Le(MAX_DURATION)] = 0
     blackouts: Blackouts | None = None
     careful: StrictBool | None = None
+    #: In a change: the fields that return to their default, such as ``policy.protect``, or ``safeguards`` for each
+    #: safeguard that is switched off. A field that the request gives is not reset.
+    reset: Annotated[list[Annotated[str, MaxLen(64)]], MaxLen(128)] = field(default_factory=list)
 
     @model_validator(mode="before")
     @classmethod
@@ -206,7 +209,8 @@ async def replace_schedule(
     `changes` in the answer says what it alters, such as the guests that are patched now and were not before.
 
     Each field that is left out keeps its value, also within `policy`, `exclude` and `maintenance`; to reset a field,
-    send its default. Lists and `select` are replaced as a whole. A schedule that begins to install, or changes its
+    send its default, or name it in `reset`.
+    Lists and `select` are replaced as a whole. A schedule that begins to install, or changes its
     kind of work, gets the default safeguards that the request leaves out.
     """
     if sent is not None:
@@ -300,7 +304,7 @@ async def _check(control: State, person: Person, key: str, body: ScheduleDefinit
         raise ValidationFailed("name: give the schedule a name, such as 'weekly'.", field="name")
     settings = control.settings
     policy = options.with_defaults(body.policy, settings)
-    request = ScheduleRequest(**{field.name: getattr(body, field.name) for field in fields(ScheduleRequest)})
+    request = ScheduleRequest(**{term.name: getattr(body, term.name) for term in fields(ScheduleRequest)})
     request, night = replace(request, policy=policy), await _read_time(control, person, key, body)
 
     def check(tx: Tx) -> Checked:

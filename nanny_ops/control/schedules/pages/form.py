@@ -11,6 +11,8 @@ from nanny_ops.control.console import directory
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
+from nanny_ops.control.patching import safeguards
+from nanny_ops.control.schedules import omitted
 from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.schedules.pages import fields as schedule_fields
 from nanny_ops.control.schedules.pages import guest_table, node_ticks, ticks
@@ -18,9 +20,9 @@ from nanny_ops.control.windows import api as window_api
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.pages import fields as window_fields
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.patch_batch import Select
-from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
+from nanny_ops.protocol.schedule import SAFEGUARDS, Schedule, ScheduleRequest
 from nanny_ops.protocol.window import Blackouts, WindowRequest
 
 router = make_router()
@@ -28,12 +30,14 @@ router = make_router()
 MAX_WINDOWS = 500
 #: The night after the one that is proposed for guests, which a maintenance would move while they are patched.
 NIGHT_OF_NODES = "sun 02:00"
+#: What the schedule does, and to which targets; only its safeguards and details have defaults.
+_ALWAYS_SENT = ("name", "select", "all", "reboot", "maintenance")
 
 
 @router.get("/new-schedule")
 @directory.page("New schedule", "schedules", role="operator")
 async def show_form(visit: AsVisit) -> Response:
-    """Show the form with the careful defaults."""
+    """Show the form with the defaults."""
     return await _render(visit, None, sent_before(visit))
 
 
@@ -63,27 +67,35 @@ async def change_schedule(visit: AsVisit, schedule_id: str) -> Response:
     return await _submit(visit, old, await visit.request.form())
 
 
-async def read_definition(visit: Visit, old: Schedule | None, sent: FormData) -> schedule_api.ScheduleDefinition:
-    """Return the schedule that a form defines. Raises ValidationFailed."""
-    values = _when(sent, await _own_window(visit, old)) | schedule_fields.read(sent, _base(visit, old, sent))
-    body = parse(schedule_api.ScheduleDefinition, values | {"careful": False})
-    targets = await _targets(visit, old, sent)
+async def read_request(visit: Visit, old: Schedule | None, sent: FormData) -> dict[str, Any]:
+    """Return the request of a form, with the terms that differ from those it began with. Raises ValidationFailed."""
+    base = _base(visit, old, FormData())
+    body = parse(ScheduleRequest, schedule_fields.read(sent, _base(visit, old, sent)) | {"window": "-"})
     apply = node_ticks.apply if body.maintenance else ticks.apply
-    select, exclude = apply(sent, targets, body.select, body.exclude)
+    select, exclude = apply(sent, await _targets(visit, old, sent), body.select, body.exclude)
     body = replace(body, select=select, exclude=exclude, all=body.all or select == Select())
-    if "careful" in sent:
-        body = parse(schedule_api.ScheduleDefinition, careful.completed(asdict(body)))
-    return body
+    new, before = asdict(body), asdict(base)
+    request = _changed(new, before) | {"policy": _changed(new["policy"], before["policy"]) | {"mode": body.policy.mode}}
+    request |= {name: new[name] for name in _ALWAYS_SENT} | {
+        "careful": False,
+        "reset": [SAFEGUARDS] if "careful" in sent else [],
+    }
+    return request | _when(sent, await _own_window(visit, old))
+
+
+def _changed(new: dict[str, Any], old: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in new.items() if value != old[name]}
 
 
 async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Response:
     person, control, dry = visit.person, visit.control, sent.get("step") != "save"
     try:
-        body = await read_definition(visit, old, sent)
+        request = await read_request(visit, old, sent)
+        body = parse(schedule_api.ScheduleDefinition, request)
         if old is None:
             done = await schedule_api.create_schedule(body, person, control, Response(), dry)
         else:
-            done = await schedule_api.replace_schedule(old.id, body, person, control, dry)
+            done = await schedule_api.replace_schedule(old.id, body, person, control, dry, request)
     except ValidationFailed as error:
         raise _in_terms_of_form(error, sent) from None
     if not dry:
@@ -122,10 +134,12 @@ def _with_selection(sent: FormData, targets: list[ticks.Choice], preview: Schedu
 
 
 def _base(visit: Visit, old: Schedule | None, sent: FormData) -> ScheduleRequest:
-    """Return what the form starts from: the schedule, or the careful defaults that go with the chosen action."""
+    """Return what the form starts from: the schedule, or the defaults that go with the chosen action."""
     mode = "dry-run" if sent.get("mode") == "dry-run" else "apply"
     work = {"name": "nodes", "maintenance": {}} if _is_for_nodes(visit) else {"name": "weekly"}
-    return old or parse(ScheduleRequest, careful.schedule({**work, "window": "-", "policy": {"mode": mode}}))
+    return old or parse(
+        ScheduleRequest, safeguards.schedule({**work, "window": "-", "careful": True, "policy": {"mode": mode}})
+    )
 
 
 def _is_for_nodes(visit: Visit) -> bool:
@@ -181,7 +195,7 @@ async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: S
         "schedule_form.html",
         old=old,
         base=base,
-        lacking=[careful.WORDS[name] for name in careful.missing(asdict(old))] if old else [],
+        lacking=omitted.lacking(old) if old else [],
         targets=targets,
         ticked=_ticked(targets, base),
         has_rule=ticks.has_rule(preview or base),

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from fastapi.testclient import TestClient
-from sqlalchemy import select, update
+from sqlalchemy import update
 from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator.patching import order
@@ -16,7 +16,6 @@ from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.cli.operator.schedules.schedule_option import name_and_time
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, storage_store
 from tests.support.console_site import Reporter
 from tests.support.operator_client import sign_in_as
@@ -83,52 +82,70 @@ def test_guests_without_updates_share_one_remark(run: Run, fleet: TestClient) ->
         Reporter(fleet).finish(dry)
     assert (
         "To patch: wiki and files, with no updates at present."
-        in run("add sat 02:00 --vmid 110,111 --ring 100%").stdout
+        in run("add sat 02:00 --guest 110,111 --ring 100%").stdout
     )
 
 
-def test_the_command_of_the_preview_adds_the_careful_defaults(run: Run, fleet: TestClient) -> None:
-    run("add weekly sat 02:00 --all --apply --no-careful --security-only --probe tcp:80")
-    command = (
-        " ".join(run("preview weekly").stdout.split()).partition("run: nanny-ops schedule ")[2].partition(" - ")[0]
-    )
-    assert (command, stored(fleet, "weekly")["after_failure"]) == ("change weekly --careful", "wait")
-    assert f"`nanny-ops schedule {command.replace('weekly', 'NAME')}`" in (ROOT / "docs/backup.md").read_text()
-    assert run(f"{command} --versions newest").exit_code == 0
-    new, policy = stored(fleet, "weekly"), stored(fleet, "weekly")["policy"]
-    terms = ("after_failure", "halt_on", "versions", "reboot", "time")
-    assert [new[name] for name in terms] == ["continue", "verdict", "newest", "never", "sat 02:00"]
-    assert (policy["security_only"], policy["protect"], policy["snapshot_keep"]) == (True, "prefer-snapshot", None)
-    assert [probe["kind"] for probe in policy["probes"]] == ["tcp", "services"]
-    assert "--careful" not in run("preview weekly").stdout
+OFF = "--protect none --no-restart-services --recheck 0 --versions newest --after-failure wait --max-rollbacks 1"
 
 
-def test_a_client_that_does_not_know_the_newer_terms_does_not_reset_them(run: Run, fleet: TestClient) -> None:
-    run("add weekly sat 02:00 --recheck 1h")
-    old = stored(fleet, "weekly")
-    sent = {name: old[name] for name in ("name", "window", "policy", "all", "rings")} | {"reboot": "never"}
-    new = fleet.put("/api/schedules/weekly", json=sent).json()
-    terms = ("reboot", "after_failure", "halt_on", "recheck_minutes")
-    assert [new[name] for name in terms] == ["never", "continue", "verdict", 60]
+def terms_of(fleet: TestClient, name: str) -> dict[str, Any]:
+    found = stored(fleet, name)
+    names = ("all", "rings", "versions", "after_failure", "recheck_minutes", "max_rollbacks", "reboot")
+    return {name: found[name] for name in names} | found["policy"] | {"optional_safeguards": None}
 
 
-def test_a_careful_schedule_of_an_earlier_release_is_not_changed_by_sending_it_again(
+def test_careful_adds_the_safeguards_that_are_switched_off(run: Run, fleet: TestClient) -> None:
+    run("add usual sun 02:00 --security-only --reboot never")
+    run(f"add weekly sat 02:00 --security-only --reboot never --probe none {OFF}")
+    assert stored(fleet, "weekly")["policy"]["protect"] == "none"
+    assert run("change weekly --careful --versions newest").exit_code == 0
+    assert terms_of(fleet, "weekly") == terms_of(fleet, "usual") | {"versions": "newest"}
+
+
+def test_unset_returns_to_the_safe_default_and_keeps_the_rest(run: Run, fleet: TestClient) -> None:
+    run("add usual sun 02:00")
+    run("add weekly sat 02:00 --protect none --probe none --recheck 0 --ring 100% --no-restart-services")
+    assert run("change weekly --unset protect,probe,recheck,ring").exit_code == 0
+    assert terms_of(fleet, "weekly") == terms_of(fleet, "usual") | {"restart_services": False}
+
+
+@pytest.mark.parametrize("path", ["select", "policy", "policy.mode", "name", "policy.nothing"])
+def test_only_a_field_with_a_safe_default_can_be_reset(run: Run, fleet: TestClient, path: str) -> None:
+    run("add weekly sat 02:00")
+    assert fleet.put("/api/schedules/weekly", json={"reset": [path]}).status_code == 422
+
+
+@pytest.mark.parametrize("option", ["--dry-run", "--preview"])
+def test_a_dry_run_stores_nothing(run: Run, fleet: TestClient, option: str) -> None:
+    assert "was not stored" in run(f"add weekly sat 02:00 {option}").stdout
+    assert [fleet.get(f"/api/{noun}").json()["total"] for noun in ("schedules", "windows")] == [0, 0]
+    run("add weekly sat 02:00")
+    before = stored(fleet, "weekly")
+    assert "was not stored" in run(f"change weekly --reboot never {option}").stdout
+    assert stored(fleet, "weekly") == before
+
+
+def test_a_named_window_has_the_zone_of_the_nodes_and_keeps_its_own(run: Run, fleet: TestClient) -> None:
+    del run
+    body = {"name": "shared", "cron": "sat 02:00", "duration_seconds": 3600}
+    assert fleet.post("/api/windows", json=body).json()["time_zone"] == "America/Chicago"
+    assert fleet.put("/api/windows/shared", json=body | {"time_zone": "UTC"}).json()["time_zone"] == "UTC"
+    assert fleet.put("/api/windows/shared", json=body).json()["time_zone"] == "UTC"
+
+
+def test_a_run_that_can_start_nothing_fails_unless_the_admin_has_excluded_its_guests(
     run: Run, fleet: TestClient
 ) -> None:
-    sent, terms = (
-        {"name": "weekly", "time": "sat 02:00", "careful": True},
-        ("halt_on", "after_failure", "recheck_minutes"),
-    )
-    fleet.post("/api/schedules", json=sent).raise_for_status()
-    with fleet.app.state.control.database.engine.begin() as connection:
-        request = connection.execute(select(schedules.c.request)).scalar_one()
-        connection.execute(update(schedules).values(request={key: request[key] for key in request.keys() - set(terms)}))
-    again = fleet.put("/api/schedules/weekly", json=sent).json()
-    assert [again[name] for name in terms] == ["outcome", "wait", 0]
-
-    run("add plain sun 02:00 --all --apply --no-careful")
-    turned = fleet.put("/api/schedules/plain", json=sent | {"name": "plain", "time": "sun 02:00"}).json()
-    assert [turned[name] for name in terms] == ["verdict", "continue", 15]
+    run("add weekly sat 02:00 --guest wiki")
+    database = fleet.app.state.control.database
+    database.write_now(lambda tx: tx.connection.execute(update(guests).values(status="stopped")))
+    done = run("run weekly --watch")
+    assert (done.exit_code, "started nothing" in done.stdout) == (1, True), done.exception
+    database.write_now(lambda tx: tx.connection.execute(update(guests).values(status="running")))
+    fleet.put("/api/proxmox/guests/110/exclusion", json={}).raise_for_status()
+    done = run("run weekly --watch")
+    assert (done.exit_code, "started nothing" in done.stdout) == (0, True), done.exception
 
 
 def test_a_schedule_keeps_its_backups_until_somebody_chooses_otherwise(run: Run, fleet: TestClient) -> None:
@@ -139,22 +156,19 @@ def test_a_schedule_keeps_its_backups_until_somebody_chooses_otherwise(run: Run,
     assert stored(fleet, "weekly")["policy"]["keep_backups"] is False
 
 
-def test_options_win_and_a_window_keeps_the_old_defaults(run: Run, fleet: TestClient) -> None:
+def test_options_win_and_a_schedule_with_a_window_has_the_same_defaults(run: Run, fleet: TestClient) -> None:
     run("add a 'mon 02:00' --tag web --reboot never --probe tcp:80 --duration 2h --time-zone UTC")
     own = stored(fleet, "a")
     assert (own["all"], own["reboot"], own["duration_seconds"], own["time_zone"]) == (False, "never", 7200, "UTC")
     assert [probe["kind"] for probe in own["policy"]["probes"]] == ["tcp", "services"]
-    run("add b --window a --vmid 110")
-    assert "To patch: files" in run("add c --window a --vmid 111 --careful").stdout
-    run("add d tue 02:00 --all --no-careful")
-    run("add e wed 02:00 --dry-run")
-    found = [(row["policy"]["mode"], row["reboot"], len(row["rings"])) for row in (stored(fleet, n) for n in "bcde")]
-    assert found == [
-        ("dry-run", "never", 0),
-        ("apply", "if-required", 2),
-        ("dry-run", "never", 0),
-        ("dry-run", "never", 2),
-    ]
+    run("add b --window a --guest 110")
+    assert "To patch: files" in run("add c --window a --guest 111 --careful").stdout
+    run("add d tue 02:00 --scan-only")
+    run("add e --window a --guest 112 --apply")
+    found = [(row["policy"]["mode"], row["reboot"]) for row in (stored(fleet, name) for name in "bcde")]
+    assert found == [("apply", "if-required"), ("apply", "if-required"), ("dry-run", "never"), ("apply", "never")]
+    assert [stored(fleet, name)["policy"]["protect"] for name in "bce"] == ["prefer-snapshot"] * 3
+    assert fleet.get("/api/overview").json()["scanning_schedules"] == ["d"]
     assert "uses the window 'a' too" in str(run("change a --time 'sun 03:00'").exception)
 
 
@@ -179,7 +193,7 @@ def test_a_change_of_the_time_keeps_the_rest(run: Run, fleet: TestClient, now: d
     run("add weekly sun 02:00 --duration 2h --time-zone UTC --reboot never")
     assert "begins at once" in run(f"change weekly --time 'sat {now:%H:%M}' --preview").stdout
     assert stored(fleet, "weekly")["time"] == "sun 02:00"
-    run(f"change weekly --time 'sat {now:%H:%M}' --vmid 110")  # open now: it must not start with the old selection
+    run(f"change weekly --time 'sat {now:%H:%M}' --guest 110")  # open now: it must not start with the old selection
     changed, (rollout,) = stored(fleet, "weekly"), fleet.get("/api/rollouts").json()["items"]
     assert (changed["duration_seconds"], changed["time_zone"], changed["reboot"]) == (7200, "UTC", "never")
     assert rollout["counts"] == {"pending": 1}
@@ -236,7 +250,7 @@ def test_each_answer_begins_with_the_rhythm_and_a_misleading_name_gets_a_warning
 
 @pytest.mark.parametrize("until", ["2026-01-31T01:59", "2026-02-02"])
 def test_a_pause_neither_undoes_a_skip_nor_moves_it_to_a_later_run(run: Run, until: str) -> None:
-    run("add sat 02:00 --name wiki")
+    run("add sat 02:00 --guest wiki")
     run("skip patch-night")
     paused = run(f"pause patch-night --until {until}")
     assert "The next run is on Saturday, 2026-02-07" in paused.stdout
@@ -244,7 +258,7 @@ def test_a_pause_neither_undoes_a_skip_nor_moves_it_to_a_later_run(run: Run, unt
 
 
 def test_a_token_that_may_not_read_can_pause(run: Run, fleet: TestClient) -> None:
-    run("add sat 02:00 --name wiki")
+    run("add sat 02:00 --guest wiki")
     token = fleet.post("/api/tokens", json={"name": "freeze", "scopes": ["patch"]}).json()["token"]
     fleet.headers["Authorization"] = f"Bearer {token}"
     assert fleet.get("/api/schedules/patch-night").status_code == 403
@@ -252,14 +266,14 @@ def test_a_token_that_may_not_read_can_pause(run: Run, fleet: TestClient) -> Non
 
 
 def test_a_shortened_pause_names_the_skip_that_it_ends(run: Run) -> None:
-    run("add sat 02:00 --name wiki")
+    run("add sat 02:00 --guest wiki")
     run("pause patch-night --until 2026-02-09")
     run("skip patch-night")
     assert re.search("2026-02-14.* is no longer skipped", run("pause patch-night --until 2026-02-02").stderr)
 
 
 def test_a_schedule_is_added_steered_and_run_in_few_lines(run: Run) -> None:
-    assert run("add sat 02:00 --name wiki").stdout == ADDED
+    assert run("add sat 02:00 --guest wiki").stdout == ADDED
     assert [run(f"{verb} patch-night").stdout for verb in ("skip", "pause", "resume")] == [
         "The schedule patch-night skips one run. The next run is on Saturday, 2026-02-07, at 02:00.\n",
         "The schedule patch-night is paused. No run is planned.\n",
