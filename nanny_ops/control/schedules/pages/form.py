@@ -70,7 +70,7 @@ async def change_schedule(visit: AsVisit, schedule_id: str) -> Response:
 async def read_request(visit: Visit, old: Schedule | None, sent: FormData) -> dict[str, Any]:
     """Return the request of a form, with the terms that differ from those it began with. Raises ValidationFailed."""
     base = _base(visit, old, FormData())
-    body = parse(ScheduleRequest, schedule_fields.read(sent, _base(visit, old, sent)) | {"window": "-"})
+    body = parse(ScheduleRequest, schedule_fields.read(sent, _base(visit, old, sent)) | {"window": base.window})
     apply = node_ticks.apply if body.maintenance else ticks.apply
     select, exclude = apply(sent, await _targets(visit, old, sent), body.select, body.exclude)
     body = replace(body, select=select, exclude=exclude, all=body.all or select == Select())

@@ -2,8 +2,6 @@
 
 import pytest
 
-from nanny_ops.cli.operator.schedules import dry_run_option
-from nanny_ops.cli.terminal import prompt
 from nanny_ops.errors import NotFound, SettingsError
 from tests.unit.cli.operator.test_mistakes import Run, answer, run
 
@@ -41,45 +39,12 @@ def test_a_mistaken_guest_stores_no_schedule(run: Run, guests: str, error: type[
     assert answer(run, "schedule list") == []
 
 
-def test_dry_run_of_a_new_schedule_says_that_it_is_stored(run: Run) -> None:
-    assert "--preview" in run("schedule add week sat 02:00 --dry-run").stderr
-    assert answer(run, "schedule change week --apply")["policy"]["protect"] == "prefer-snapshot"
-
-
-def test_dry_run_of_a_new_schedule_gives_the_commands_to_install_and_to_remove(run: Run) -> None:
-    lines = run("schedule add week sat 02:00 --dry-run").stderr.splitlines()
-    commands = dict(line.split(": nanny-ops ") for line in lines[-2:])
-    policy = answer(run, commands["To make it install updates"])["policy"]
+def test_a_schedule_that_only_scans_is_listed_by_status_until_it_installs(run: Run) -> None:
+    assert answer(run, "schedule add week sat 02:00 --scan-only")["policy"]["mode"] == "dry-run"
+    assert "week; 'nanny-ops schedule change NAME --apply'" in " ".join(run("status").stdout.split())
+    policy = answer(run, "schedule change week --apply")["policy"]
     assert (policy["mode"], policy["protect"]) == ("apply", "prefer-snapshot")
-    run(commands["To remove it"])
-    assert answer(run, "schedule list") == []
-
-
-@pytest.mark.parametrize(("reply", "modes"), [(False, []), (True, ["dry-run"])])
-def test_dry_run_asks_on_a_terminal_before_it_stores_a_schedule(
-    run: Run, monkeypatch: pytest.MonkeyPatch, reply: bool, modes: list[str]
-) -> None:
-    monkeypatch.setattr(dry_run_option, "is_attended", lambda: True)
-    monkeypatch.setattr(prompt, "confirm", lambda *_: reply)
-    done = run("schedule add week sat 02:00 --dry-run")
-    assert "use --preview instead of --dry-run" in done.stderr
-    assert done.exit_code == (0 if reply else 1)
-    assert [row["policy"]["mode"] for row in answer(run, "schedule list")] == modes
-
-
-def test_declined_dry_run_leaves_a_schedule_unchanged(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    answer(run, "schedule add week sat 02:00")
-    monkeypatch.setattr(dry_run_option, "is_attended", lambda: True)
-    monkeypatch.setattr(prompt, "confirm", lambda *_: False)
-    assert run("schedule change week --dry-run").exit_code == 1
-    assert answer(run, "schedule show week")["policy"]["mode"] == "apply"
-
-
-def test_scan_only_stores_a_schedule_without_a_question(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dry_run_option, "is_attended", lambda: True)
-    done = run("schedule add week sat 02:00 --scan-only")
-    assert (done.exit_code, "--preview" in done.stderr) == (0, False)
-    assert answer(run, "schedule show week")["policy"]["mode"] == "dry-run"
+    assert "--apply" not in run("status").stdout
 
 
 def test_dry_run_starts_no_run_of_a_schedule(run: Run) -> None:

@@ -44,7 +44,9 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
     monkeypatch.setattr(Client, "watch", watch)
     for module in (guest_exclusion, status, updates, report, hold, patch_now, schedule):
         monkeypatch.setattr(module, "connect", order.connect)
-    said("schedule add week mon 02:00 --cluster home --no-careful --apply")
+    said(
+        "schedule add week mon 02:00 --cluster home --protect none --probe none --recheck 0 --ring 100% --reboot never"
+    )
     return made
 
 

@@ -31,7 +31,7 @@ _BY_URL = (
 _TO_PATCH = "'nanny-ops patch GUEST' installs updates."
 _FOR_LATER = (
     "To patch it once at a later time: 'nanny-ops window add once --at 2027-01-31T02:00 --duration 4h', and then "
-    "'nanny-ops schedule add once --window once --careful --guest GUEST'."
+    "'nanny-ops schedule add once --window once --guest GUEST'."
 )
 _DAY = r"\d{4}-\d\d-\d\d"
 #: An argument too many, and any unknown option that resembles none.

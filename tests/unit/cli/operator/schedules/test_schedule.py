@@ -141,7 +141,7 @@ def test_a_run_that_can_start_nothing_fails_unless_the_admin_has_excluded_its_gu
     database = fleet.app.state.control.database
     database.write_now(lambda tx: tx.connection.execute(update(guests).values(status="stopped")))
     done = run("run weekly --watch")
-    assert (done.exit_code, "started nothing" in done.stdout) == (1, True), done.exception
+    assert (done.exit_code, "It is stopped" in str(done.exception)) == (1, True)
     database.write_now(lambda tx: tx.connection.execute(update(guests).values(status="running")))
     fleet.put("/api/proxmox/guests/110/exclusion", json={}).raise_for_status()
     done = run("run weekly --watch")

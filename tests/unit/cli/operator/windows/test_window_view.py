@@ -69,7 +69,7 @@ def test_calendar_prints_a_month_grid(shell: Shell) -> None:
 
 def test_schedule_commands_add_change_and_skip(shell: Shell) -> None:
     shell("schedule add web --window night --tag web --apply --security-only --exclude nginx")
-    changed = json.loads(shell("schedule change web --dry-run --vmid 100 --unset tag,security-only --json"))
+    changed = json.loads(shell("schedule change web --scan-only --guest 100 --unset tag,security-only --json"))
     assert [changed["policy"][name] for name in ("mode", "security_only", "exclude")] == ["dry-run", False, ["nginx"]]
     assert (changed["select"]["tags"], changed["select"]["vmids"]) == ([], [100])
     assert "Saturday, 2026-02-14" in shell("schedule skip web")
@@ -97,8 +97,5 @@ def test_maintenance_options_require_the_maintenance_flag(shell: Shell) -> None:
     shell("schedule add nodes --window night --cluster lab --maintenance --parallel 3 --allow-downtime")
     found = json.loads(shell("schedule change nodes --max-wait 1h --unset allow-downtime --json"))["maintenance"]
     assert (found["parallel"], found["allow_downtime"], found["wait_seconds"]) == (3, False, 3600)
-    assert not found["remove_snapshots"]
-    assert json.loads(shell("schedule change nodes --remove-snapshots --json"))["maintenance"]["remove_snapshots"]
-    assert not json.loads(shell("schedule change nodes --unset remove-snapshots --json"))["maintenance"][
-        "remove_snapshots"
-    ]
+    for option, value in (("--no-remove-snapshots", False), ("--unset remove-snapshots", True)):
+        assert json.loads(shell(f"schedule change nodes {option} --json"))["maintenance"]["remove_snapshots"] is value

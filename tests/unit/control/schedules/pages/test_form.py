@@ -53,8 +53,8 @@ def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
     preview = send(console, **FORM | {"step": "preview", "except_tags": ""}).text
     for words in (
         "Saturday, 2026-02-14, from 02:30 to 06:30 (Europe/Berlin)",
-        "To patch: web1",
-        "Skipped: web2.",
+        "To patch first, as the canary: web2",
+        "To patch next: web1",
     ):
         assert words in preview
     assert 'value="web, db"' in preview
@@ -107,11 +107,15 @@ def test_an_edit_keeps_what_the_form_does_not_show(console: TestClient, fleet: T
     page = f"/console/schedules/{fleet.get('/api/schedules/web').json()['id']}/edit"
     assert "Schedule web saved" in send(console, page, step="save").text
     assert definition(fleet, "web") == before
-    changes = {"rings.0": "", "rings.1": "canary", "probes.1": "tcp", "probes.1.subject": "5432", "holidays": "DE"}
+    changes = {"rings.0": "", "rings.1": "canary", "probes.2": "tcp", "probes.2.subject": "5432", "holidays": "DE"}
     send(console, page, step="save", rule="", days=["sun"], **changes, **{"dates.0.start": "2026-02-01"})
     after, window = definition(fleet, "web"), fleet.get("/api/windows/web").json()
     assert [(ring["canary"], ring["accept"]) for ring in after["rings"]] == [(True, [])]
-    assert [(item["port"], item["body"]) for item in after["policy"]["probes"]] == [(80, "Welcome"), (5432, "")]
+    assert [(item["port"], item["body"]) for item in after["policy"]["probes"]] == [
+        (80, "Welcome"),
+        (0, ""),
+        (5432, ""),
+    ]
     assert (window["cron"], window["blackouts"]["holidays"]) == ("sun 02:00", ["DE"])
     assert after["next"]["start"].startswith("2026-02-08")
 
@@ -127,8 +131,16 @@ def test_a_shared_window_outlives_its_schedule(console: TestClient, fleet: TestC
 
 
 def test_a_box_adds_the_careful_defaults(console: TestClient, fleet: TestClient) -> None:
-    body = {"name": "old", "time": "sat 02:00", "policy": {"mode": "apply"}, "all": True, "careful": False}
+    body = {"name": "old", "time": "sat 02:00", "policy": {"mode": "apply", "protect": "none"}}
     page = f"/console/schedules/{fleet.post('/api/schedules', json=body).json()['id']}"
-    assert "choose “Add the default safeguards”" in console.get(page).text
+    assert "This adds a snapshot or backup." in console.get(f"{page}/edit").text
     assert "Add the default safeguards" not in send(console, f"{page}/edit", step="save", careful="true").text
     assert definition(fleet, "old")["policy"]["protect"] == "prefer-snapshot"
+
+
+def test_a_scan_that_begins_to_install_gets_the_safeguards(console: TestClient, fleet: TestClient) -> None:
+    body = {"name": "old", "time": "sat 02:00", "policy": {"mode": "dry-run", "protect": "none", "probes": []}}
+    page = f"/console/schedules/{fleet.post('/api/schedules', json=body).json()['id']}"
+    send(console, f"{page}/edit", step="save", mode="apply")
+    policy = definition(fleet, "old")["policy"]
+    assert (policy["mode"], policy["protect"], len(policy["probes"])) == ("apply", "prefer-snapshot", 1)
