@@ -127,6 +127,11 @@ class RolloutTerms:
         return self.after_failure == "continue" and self.policy.mode == "apply"
 
     @property
+    def is_unattended(self) -> bool:
+        """Return whether no person decides what follows a failure, so that later runs go on by themselves."""
+        return self.continues
+
+    @property
     def tries_on_guest(self) -> bool:
         """Return whether the run of a failure searches for its cause on the guest, where clones cannot."""
         return self.continues and self.max_rollbacks > 1
@@ -182,6 +187,11 @@ class RolloutRequest(RolloutTerms):
     def is_reviewed(self) -> bool:
         """Return whether it is a dry run that a person has started, for which the console has a review page."""
         return self.by_hand and self.policy.mode == "dry-run"
+
+    @property
+    def is_unattended(self) -> bool:
+        """Leave out the patch of guests that a person has named."""
+        return self.continues and not self.by_hand
 
     @property
     def ends_itself(self) -> bool:

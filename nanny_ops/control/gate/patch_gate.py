@@ -36,8 +36,7 @@ class PatchGate:
     @classmethod
     def for_rollout(cls, fleet: Availability, terms: RolloutTerms) -> Self:
         """Return the gate for the targets of a rollout."""
-        is_named = isinstance(terms, RolloutRequest) and terms.by_hand
-        return cls(fleet, "unattended" if terms.continues and not is_named else "named", terms.min_age_hours)
+        return cls(fleet, "unattended" if terms.is_unattended else "named", terms.min_age_hours)
 
     @classmethod
     def for_orders(cls, tx: Tx, team_id: str, now: datetime) -> Self:

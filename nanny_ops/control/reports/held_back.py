@@ -160,7 +160,7 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
         key = target_key.parse(target.target).in_order, target.name
         found.own[key] = {item.name for item in of_own}
         named = naming.of_target(tx, subject.team_id, target.place, target.name) if own.is_open else ""
-        items = _of_target(tx, target, named, own, today.story, of_own, is_left_out=request.continues)
+        items = _of_target(tx, target, named, own, today.story, of_own, is_left_out=request.is_unattended)
         found.of_targets.update((key, item) for item in items)
         if condition.needs_repair_check(own):
             found.damaged.add(key)

@@ -48,7 +48,7 @@ def draft(
         if served := storage_server.served_by(tx, machine.place.scope, draft.vmid).storages:
             spec["served_storages"] = served
     else:
-        kind = ContinuingPatch if request.continues or step == "probe" else PatchRequest
+        kind = ContinuingPatch if request.is_unattended or step == "probe" else PatchRequest
         patch = kind(**vars(request.policy), agent_id=agent.id, vmid=vmid)
         if step == "probe":  # a guest that was excluded after its patch is still checked
             patch = replace(patch, ignore_exclusion=True)

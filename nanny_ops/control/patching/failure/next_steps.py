@@ -116,9 +116,9 @@ def _outlook(tx: Tx, patch: StoredOrder) -> ResultRecord:
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     others = len(set(ranking.versions) - set(own.search.held))
     terms = reading.terms_of(tx, patch)
-    if terms is None or not terms.continues:
+    has_try = terms is not None and terms.tries_on_guest and (others > 0 or own.search.has_next_try)
+    if not (has_try or goes_on(tx, patch)):
         return result_record.merged(found, _by_hand(tx, patch, own, others))
-    has_try = terms.tries_on_guest and (others > 0 or own.search.has_next_try)
     return found.adding(planned=_of_schedule(own, others, "test installation" if has_try else "run"))
 
 
@@ -139,7 +139,7 @@ def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work whose later runs go on by themselves after a failure."""
     terms = reading.terms_of(tx, patch)
-    return terms is not None and terms.continues
+    return terms is not None and terms.is_unattended
 
 
 def in_command(tx: Tx, patch: StoredOrder) -> str:

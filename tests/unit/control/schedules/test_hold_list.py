@@ -234,15 +234,27 @@ def test_without_a_schedule_the_suspect_is_held_too(sim: PackagedFleet, fleet: T
     waiting = submit(console, form, form)
     sim.run(900)
     assert [item["package"] for item in suspects(fleet)] == ["cart"]
-    (link,) = re.findall(r'href="([^"]+)">\s*Install the 2 other updates', console.get(str(waiting.url)).text)
-    for path in (html.unescape(link), form):
-        shown = console.get(path)
-        assert 'name="include_held" value="cart"' in shown.text
-        assert "It would get what was rolled back" not in shown.text
+    shown = console.get(form)
+    assert 'name="include_held" value="cart"' in shown.text
+    assert "It would get what was rolled back" not in shown.text
+    assert sim.pending()["shop"] == ["cart"]
+    assert "other updates" not in console.get(str(waiting.url)).text
+
+
+def test_a_patch_that_waits_after_a_failure_offers_the_other_updates(
+    sim: PackagedFleet, fleet: TestClient, console: TestClient
+) -> None:
+    sim.check()
+    request = {"select": {"names": ["shop"]}, "by_hand": True, "careful": True, "after_failure": "wait"}
+    page = f"/console/rollouts/{fleet.post('/api/rollouts', json=request).json()['id']}"
+    sim.run(900)
+    (link,) = re.findall(r'href="([^"]+)">\s*Install the 2 other updates', console.get(page).text)
+    assert 'name="include_held" value="cart"' in console.get(html.unescape(link)).text
+    form = page_of(fleet, "shop") + "/patch"
     submit(console, form, form)
     sim.run(1800)
     assert sim.pending()["shop"] == ["cart"]
-    assert "other updates" not in console.get(str(waiting.url)).text
+    assert "other updates" not in console.get(page).text
 
 
 @pytest.mark.safeguard
@@ -292,7 +304,7 @@ def test_a_patch_that_names_only_a_held_suspect_is_refused(held: PackagedFleet, 
     order = {"agent_id": "pve1", "vmid": 100, **terms}
     refused = fleet.post("/api/patches", json=order)
     assert refused.status_code == 409
-    rollout = fleet.post("/api/rollouts", json={"policy": terms, "select": select})
+    rollout = fleet.post("/api/rollouts", json={"policy": terms, "select": select, "by_hand": True})
     for answer in (refused, rollout):
         assert "add --include-held cart" in answer.text
     assert fleet.post("/api/patches", json=order | {"include_held": ["cart"]}).json()["exclude"] == []
@@ -342,7 +354,7 @@ def test_the_page_of_a_patch_has_an_empty_box_for_what_is_held(
     assert 'name="exclude"' not in page
     submit(console, form, form, include_held="cart")
     held.run(1800)
-    assert len(held.guests["shop"].rollbacks) == 2
+    assert held.guests["shop"].rollbacks[1]["cart"] == 2
     assert fleet.get("/api/rollouts?name=shop").json()["items"][0]["state"] == "completed"
 
 
