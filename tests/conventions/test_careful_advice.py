@@ -49,9 +49,9 @@ def installing_examples() -> Iterator[tuple[str, dict[str, Any]]]:
                 yield task["name"], options
 
 
-def test_each_example_of_the_collection_that_patches_guests_is_careful() -> None:
+def test_each_example_of_the_collection_that_patches_guests_keeps_the_safeguards() -> None:
     examples = list(installing_examples())
     assert len(examples) >= 4
     for name, options in examples:
-        is_protected = options.get("protect", "none") != "none" and {"kind": "services"} in options.get("probes", [])
-        assert is_protected or "time" in options or options.get("careful"), name
+        assert options.get("protect") != "none", name
+        assert options.get("probes") != [], name

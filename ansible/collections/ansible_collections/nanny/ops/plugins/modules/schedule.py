@@ -15,8 +15,8 @@ description:
     open, the first run starts at once.
   - Each guest gets a snapshot or backup, service restarts and a health check, and is restored if the check fails. One
     canary is patched first. To switch off a safeguard, set its option, such as O(protect=none).
-  - An omitted option has its default in a new schedule, and keeps its value in an existing one. To reset an option, set
-    it to its default value.
+  - An omitted option has its default in a new schedule, and keeps its value in an existing one, except O(mode). To
+    reset an option, set it to its default value.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -58,7 +58,8 @@ options:
     version_added: 0.3.0
   careful:
     description:
-      - Reboot the guests if required, unless O(reboot) is set, and select all guests unless O(select) is set.
+      - In a new schedule, reboot the guests if required unless O(reboot) is set, and select all guests unless O(select)
+        is set.
       - Defaults to V(true) with O(time). The safeguards do not depend on this option.
     type: bool
     version_added: 0.3.0
