@@ -8,79 +8,49 @@
       token: "{{ testbed_access.token }}"
       ca_file: "{{ testbed_access.ca_file }}"
   tasks:
-    - name: Order a dry run from the previous version
-      nanny.ops.order:
-        hostname: "{{ inventory_hostname }}"
-        mode: dry-run
-        idempotency_key: before the upgrade
-        wait_timeout: 300
-      delegate_to: localhost
-      register: shown
+    - name: Try the previous version
+      ansible.builtin.include_tasks: tasks/refused.yml
 
     - name: Look
       ansible.builtin.include_tasks: tasks/look.yml
-
-    - name: Stop the agent before the next order
-      ansible.builtin.systemd_service:
-        name: nanny-agent.service
-        state: stopped
-
-    - name: Order the changes that the dry run listed
-      nanny.ops.order:
-        hostname: "{{ inventory_hostname }}"
-        as_shown: "{{ shown.order.id }}"
-        wait: false
-      delegate_to: localhost
-      register: waiting
 
     - name: Upgrade
       ansible.builtin.include_tasks: tasks/roll.yml
       vars: {roll_to: current, roll_back: previous}
 
-    - name: Wait for the queued order to end
-      nanny.ops.order_info:
-        order_id: "{{ waiting.order.id }}"
-      delegate_to: localhost
-      register: ended
-      until: ended.orders[0].outcome != ""
-      retries: 60
-      delay: 3
-
-    - name: Repeat the dry run with the same key
+    - name: Order a dry run
       nanny.ops.order:
         hostname: "{{ inventory_hostname }}"
         mode: dry-run
-        idempotency_key: before the upgrade
         wait_timeout: 300
       delegate_to: localhost
-      register: again
+      register: shown
 
-    - name: Expect the listed changes once, and the same first order
+    - name: Order the changes that the dry run listed
+      nanny.ops.order:
+        hostname: "{{ inventory_hostname }}"
+        as_shown: "{{ shown.order.id }}"
+        wait_timeout: 600
+      delegate_to: localhost
+      register: ended
+
+    - name: Expect the listed changes
       ansible.builtin.assert:
         that:
-          - ended.orders[0].outcome == 'ok'
-          - shown.order.package_list | length > 0
-          - ended.orders[0].package_list | map(attribute='name') | sort == names
-          - again.order.id == shown.order.id
+          - ended.order.outcome == 'ok'
+          - names | length > 0
+          - ended.order.package_list | map(attribute='name') | sort == names
         fail_msg: "{{ [shown, ended] | to_json }}"
         quiet: true
       vars:
         names: "{{ shown.order.package_list | map(attribute='name') | sort }}"
 
+    - name: Look again
+      ansible.builtin.include_tasks: tasks/look.yml
+
     - name: Roll back
       ansible.builtin.include_tasks: tasks/roll.yml
       vars: {roll_to: previous, roll_back: current}
 
-    - name: Order a dry run from the previous version again
-      nanny.ops.order:
-        hostname: "{{ inventory_hostname }}"
-        mode: dry-run
-        wait_timeout: 300
-      delegate_to: localhost
-      register: last
-
-    - name: Expect that nothing is left to do
-      ansible.builtin.assert:
-        that: last.order.outcome == 'nothing_to_do'
-        fail_msg: "{{ last | to_json }}"
-        quiet: true
+    - name: Try the previous version again
+      ansible.builtin.include_tasks: tasks/refused.yml

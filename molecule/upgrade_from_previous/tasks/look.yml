@@ -18,9 +18,9 @@
   delegate_to: localhost
   register: known
 
-- name: Get the dry run
+- name: Get its tasks
   nanny.ops.order_info:
-    order_id: "{{ shown.order.id }}"
+    agent_id: "{{ known.agents[0].agent_id }}"
   delegate_to: localhost
   register: orders
 
@@ -31,4 +31,4 @@
       identity: "{{ known.agents | map(attribute='agent_id') }}"
       health: "{{ known.agents | map(attribute='health_status') }}"
       settings: "{{ settings.results | map(attribute='content') }}"
-      dry_run: "{{ orders.orders[0] }}"
+      tasks: "{{ orders.orders | items2dict('id', 'outcome') }}"

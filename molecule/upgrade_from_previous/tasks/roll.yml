@@ -22,6 +22,6 @@
       - seen.identity == before.identity
       - seen.health == ['healthy']
       - seen.settings == before.settings
-      - seen.dry_run == before.dry_run
+      - seen.tasks == before.tasks
     fail_msg: "{{ [before, seen] | to_json }}"
     quiet: true
