@@ -7,9 +7,10 @@
 # careful=true also reboots the guests that require it. Check mode makes a dry run on each guest. The play fails if the
 # report needs attention, if a guest cannot be identified, or if no guest can be patched, unless all are excluded.
 - name: Patch
-  # No task could refuse an empty selection: Ansible skips a play without hosts, and succeeds.
+  # Ansible skips a play without hosts, and succeeds. On localhost, a task refuses the empty selection.
   hosts: >-
     {{ patch_hosts | default('all') if query('ansible.builtin.inventory_hostnames', patch_hosts | default('all'))
+       else 'localhost' if ansible_limit is undefined
        else undef('Nothing was patched, because no host is selected. Check the inventory (-i) and patch_hosts.') }}
   max_fail_percentage: 0
   gather_facts: false
