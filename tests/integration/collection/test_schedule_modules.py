@@ -65,7 +65,7 @@ def test_window_and_schedule_modules_are_idempotent_and_pass_on_warnings(
     assert run["change checked"].result["diff"] == run["schedule changed"].result["diff"]
     assert len(run["windows"].result["windows"][0]["occurrences"]) == 2
     (stored,) = run["schedules"].result["schedules"]
-    assert (stored["state"], stored["policy"]["exclude"], stored["runs"]) == ("active", [], [])
+    assert (stored["state"], stored["policy"]["exclude"], stored["runs"]) == ("active", ["vim"], [])  # omitted, so kept
 
 
 def test_one_task_creates_a_schedule_with_safe_defaults(ansible: Ansible, host: dict[str, Any]) -> None:
