@@ -75,7 +75,6 @@ def _work(page: Page) -> None:
     _save(page, "dry-run", "#apply")
     _press(page, "Patch as shown")
     page.locator("#packages").wait_for()
-    _press(page, "web1")
     _save(page, "order")
     _press(page, "Overview", "Rollout security-updates is awaiting approval", "Review plan", "Approve this plan")
     if page.get_by_role("button", name="Approve this plan").count():  # the patch above has changed the plan

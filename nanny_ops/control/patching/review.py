@@ -20,7 +20,7 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import safeguards
-from nanny_ops.control.patching.forecast import warning_lines
+from nanny_ops.control.patching.forecast import Forecast, Work, warning_lines
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store, review_store
@@ -137,6 +137,9 @@ def of_dry_run(tx: Tx, dry_run: Rollout, orders: Mapping[TargetId, StoredOrder],
     review.warnings = _not_patched([(one.name, one.reason) for one in plan.skipped if one.name in names])
     review.warnings += warning_lines(plan.warnings(brief=True))
     _follow_plan(tx, review, prepared, due, now)
+    # The page shows no plan, which would say where a backup replaces the snapshot.
+    more = Forecast(tx, dry_run.team_id, Work(request.policy, [now]), review.targets, now).warnings(backups=True)
+    review.warnings += [line for line in more if line.partition(": ")[2] not in " ".join(review.warnings)]
     return review
 
 

@@ -217,7 +217,7 @@ def fill_fleet(api: httpx.Client, reporter: Reporter, agent_id: str) -> list[str
     """Report and order with hostile texts; return pages that differ from the first that a link leads to."""
     name = HOSTILE[:255]
     reporter.report(now(), 2, HOSTILE, quorate=0)
-    _, tasks = run_tasks.start(api, run_tasks.DRY_RUN, 2)
+    dry_run, tasks = run_tasks.start(api, run_tasks.DRY_RUN, 2)
     good, bad = (task["id"] for task in tasks)
     report = {"left": [{"name": name, "why": name[:64]}], "steps": [{"name": name[:64], "started_at": "x"}]}
     rows = [f"{package} {'9' * 200} amd64 - - - {name}" for package in ("openssl", "openssl" + name.replace(" ", ""))]
@@ -225,7 +225,11 @@ def fill_fleet(api: httpx.Client, reporter: Reporter, agent_id: str) -> list[str
     reporter.finish(good, name, output=HOSTILE, report=report | {"system": {"id": name, "name": name}})
     reporter.finish(bad, success=False, outcome="script_failed", reason=HOSTILE[:4096])
     api.post("/api/investigations", json={"agent_id": agent_id, "issue": HOSTILE[:2000]}).raise_for_status()
-    return [*(f"/console/orders/{key}" for key in (good, bad)), "/console/updates/installed?name=openssl*"]
+    return [
+        *(f"/console/orders/{key}" for key in (good, bad)),
+        f"/console/dry-runs/{dry_run}",
+        "/console/updates/installed?name=openssl*",
+    ]
 
 
 def fill_definitions(api: httpx.Client) -> None:
@@ -279,6 +283,8 @@ def test_hostile_texts_change_no_page_even_without_the_csp(plane: Server, open_c
     plane.in_store(lambda tx: tracking.record(tx, "team-other", [seen], now()))
     page = open_console(plane.url, email(STRANGER), bypass_csp=True)
     found = crawl(page)
+    dry_run = next(path for path in more if "/dry-runs/" in path)  # only the pages of its tasks lead to it
+    found.setdefault("/console/dry-runs/{rollout_id}", dry_run)
     paths = [*(path for route, path in found.items() if route not in WITHOUT_TEXTS), *more]
     unreached = {route.path for route in PAGES} - found.keys() - NOT_FILLED
     assert [*unreached, *(f"{path}: {flaw}" for path in paths for flaw in flaws(page, path))] == []

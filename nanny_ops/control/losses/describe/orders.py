@@ -153,9 +153,10 @@ def cut_rollout(context: Context, key: str, action: str) -> Found:
     if action == "skip-ring":
         left = [target for target in left if target.ring == rollout.ring]
         text = f"The current ring of the rollout {rollout.name or rollout.id} ends without its bake time"
+    installs = rollout.request.policy.mode == "apply"
     if names := sorted(target.name for target in left):
-        text += f", and leaves {named(names, 'target')} unpatched"
-    yield Loss(code="work", text=f"{text}.", names=names, final=True)
+        text += f", and leaves {named(names, 'target')} {'unpatched' if installs else 'unchecked'}"
+    yield Loss(code="work", text=f"{text}.", names=names, final=installs)
 
 
 def abort_maintenance(context: Context, key: str) -> Found:

@@ -52,7 +52,7 @@ def test_questions_have_the_names(fleet: TestClient, plain_log: None) -> None:
 
 def test_a_dry_run_names_its_guests(console: TestClient, fleet: TestClient) -> None:
     page = submit(console, "/console/guests", "/console/dry-runs", guest="guest-100")
-    assert questions(console, page.text) == ["The rollout web1 ends, and leaves 1 target (web1) unpatched."]
+    assert questions(console, page.text) == ["The rollout web1 ends, and leaves 1 target (web1) unchecked."]
     run_tasks.advance(fleet)
     Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "zlib")
     run_tasks.advance(fleet)

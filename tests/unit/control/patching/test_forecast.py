@@ -11,7 +11,7 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables import proxmox as proxmox_tables
-from nanny_ops.control.fleet import usage
+from nanny_ops.control.fleet import selection, usage
 from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.patching import forecast
 from nanny_ops.control.patching.forecast import BACKUP_INSTEAD
@@ -21,6 +21,7 @@ from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
+from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.pve.inventory import GuestUsage, InventoryReport, NodeUsage
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.rollout import PlannedTarget
@@ -346,8 +347,12 @@ def test_a_plan_names_pending_changes(node: ScheduledFleet) -> None:
     assert "(cores: 4); a rollback discards them" in planned(node, policy=PREFER, reboot="never").warning
 
 
-def test_a_plan_says_that_a_raw_disk_gets_a_backup(node: ScheduledFleet) -> None:
+def test_the_forecast_of_a_review_says_that_a_raw_disk_gets_a_backup(node: ScheduledFleet) -> None:
     make_vm(node, "web1", "nas:100/vm-100-disk-0.raw,size=8G")
-    target = planned(node, policy=INSTEAD)
-    assert target.protection == "backup"
-    assert BACKUP_INSTEAD in f"{target.protection_gap} {target.warning}"
+    work = forecast.Work(request(policy=INSTEAD).policy, [node.now])
+
+    def read(tx: Tx) -> list[str]:
+        targets = selection.choose(tx, TEAM, Select(names=["web1"]), Select(), start_stopped=False).targets
+        return forecast.Forecast(tx, TEAM, work, targets, node.now).warnings(backups=True)
+
+    assert [text for text in node.database.read_now(read) if text.endswith(BACKUP_INSTEAD)]

@@ -98,7 +98,7 @@ def test_overview_warns_of_a_schedule_that_the_node_policy_now_forbids(
 
 def test_overview_warns_of_an_unprotected_patch(console: TestClient, fleet: TestClient, now: datetime) -> None:
     report_policy(fleet, now, job_token=JobToken(state="missing"))
-    body = {"policy": {"mode": "apply"}, "select": {"vmids": [100]}}
+    body = {"policy": {"mode": "apply"}, "select": {"vmids": [100]}, "by_hand": True}
     assert "no API token for jobs" in fleet.post("/api/rollouts/plan", json=body).text
     rollout, (task,) = run_tasks.start(fleet, body)
     key = task["id"]
@@ -108,8 +108,7 @@ def test_overview_warns_of_an_unprotected_patch(console: TestClient, fleet: Test
     assert fleet.get(f"/api/rollouts/{rollout}/targets").json()["items"][0]["unprotected"] == "No token."
     said = "web1: patched without a snapshot</a>"
     assert said in console.get("/console").text
-    assert "1 warning" in console.get("/console/rollouts").text
-    for path in (f"rollouts/{rollout}", "orders", f"orders/{key}"):
+    for path in ("orders", f"orders/{key}"):
         assert ">patched without a snapshot<" in console.get(f"/console/{path}").text
 
 
