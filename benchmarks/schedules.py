@@ -27,8 +27,8 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.store import START, Calendar
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import from_micros, micros
 from nanny_ops.protocol.window import Blackouts, CalendarSource, WindowRequest
 

@@ -38,7 +38,7 @@ from tests.support import without_netlink
 from tests.support.memory_disk import in_memory
 from tests.support.operator_client import EMAIL, PASSWORD
 from tests.support.processes import TIME_LIMIT
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.sqlite_store import FILE, NOW, with_store
 
 # ./run test does not install Playwright, so only the fixtures of the browser import it.
@@ -256,7 +256,7 @@ async def _agent_or_caller(request: Request) -> Principal:
     """Let the agent call the routes that only agents may call."""
     needs = request.scope["route"].dependant.dependencies if "route" in request.scope else ()
     if any(needed.call is http_caller.host_agent for needed in needs):
-        return HostAgent("a1", batch_site.TEAM, "pve1")
+        return HostAgent("a1", cluster_site.TEAM, "pve1")
     return (await http_caller.session(request))[0]
 
 
@@ -269,7 +269,7 @@ def fleet(tmp_path: Path, now: datetime, empty_store: Path, monkeypatch: pytest.
     control.phase, control.clock = "ready", lambda: now
     prepare(control.database)
     control.database.write_now(lambda tx: signature.adopt(tx, control.signer, now))
-    batch_site.build(control.database, now)
+    cluster_site.build(control.database, now)
     control.database.start()
     monkeypatch.setattr(http_caller, "principal", _agent_or_caller)
     hashed = users.hash_password(PASSWORD)

@@ -10,8 +10,8 @@ from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.kernel_trial import KernelTrial, KernelTrialOutlook
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Word
 from nanny_ops.protocol.rollout import RebootRule
+from nanny_ops.protocol.selection import Word
 from nanny_ops.protocol.verdict import TargetVerdict
 
 MaintenanceState = Literal["running", "paused", "halted", "aborting", "completed", "aborted", "failed"]

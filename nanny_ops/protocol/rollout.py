@@ -9,10 +9,10 @@ from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.image_name import as_package, short
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
 from nanny_ops.protocol.patch_order import DECLARED, UntestedRule
 from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT
 from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.selection import Select, Skipped, Word, Words
 from nanny_ops.protocol.updater import as_package as application_name
 from nanny_ops.protocol.verdict import TargetVerdict
 

@@ -35,7 +35,7 @@ from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, Protection, ServiceChange, Step
 from nanny_ops.protocol.reboot import RebootResult
 from nanny_ops.protocol.rollout import Rollout, RolloutAction, RolloutRequest, RolloutTarget
-from tests.unit.control.batch_site import PERSON, TEAM, guest
+from tests.unit.control.cluster_site import PERSON, TEAM, guest
 
 _ORDERS = core_tables.operations
 _OPEN = select(_ORDERS).where(_ORDERS.c.status.in_(OPEN), _ORDERS.c.agent_id.is_not(None))

@@ -38,7 +38,7 @@ from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.fakes.simulated_fleet import Job, Machine, SimulatedFleet
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 #: Zone and day of the month of each site's window; in one month the clock changes during most of them.

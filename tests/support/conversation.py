@@ -19,7 +19,7 @@ from nanny_ops.protocol.text.sse import Reader
 from tests.integration.control.conftest import Server, client_of, make_server
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 
 #: A question that needs a tool, one that needs none, and one that proposes an action.
 QUESTION, GREETING, CHANGE = "List all guests", "Hello", "Reboot web1"
@@ -28,11 +28,11 @@ Frames = Iterator[dict[str, Any]]
 
 
 def make_plane(folder: Path, **env: str) -> Server:
-    """Return a control plane, not started, with the cluster of ``batch_site`` and the gate of ``step_gate``."""
+    """Return a control plane, not started, with the cluster of ``cluster_site`` and the gate of ``step_gate``."""
     gate = {"PYTHONPATH": str(Path(__file__).parents[1] / "step_gate"), "STEP_GATE": str(folder)}
     server = make_server(folder / "data", NANNY_SURVEY_HOURS="0", **gate, **env)
     with contextlib.closing(open_database(server.settings)) as database:
-        batch_site.build(database, now())
+        cluster_site.build(database, now())
         database.write_now(lambda tx: agent_store.change(tx, "a1", last_seen=now()))
         database.write_now(lambda tx: tx.connection.execute(reporters.update().values(until=now() + timedelta(days=1))))
     return server

@@ -17,10 +17,10 @@ from nanny_ops.control.windows import rhythm
 from nanny_ops.protocol.logic import schedule_words, target_key, way_back
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.order import Order
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.readiness import state_text
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.window import WindowRequest
 
 #: How many things a confirmation names; it counts the others.

@@ -22,7 +22,7 @@ from nanny_ops.errors import NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol.logic import nested_pool
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
+from nanny_ops.protocol.selection import Select, Skipped, SkipReason
 
 #: Maximum number of objects of one kind that are searched.
 MAX_ROWS = 100_000

@@ -7,7 +7,7 @@ from fnmatch import fnmatchcase
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import DISTRIBUTION_ALIASES, Candidate
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.plural import counted
 
 #: The fields of a selection, with their noun and the values that a target has.

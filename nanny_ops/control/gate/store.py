@@ -19,8 +19,8 @@ from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary, cached_summaries
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.protocol.operation import OPEN
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import FINAL_STATES
+from nanny_ops.protocol.selection import Select
 
 #: Stands for the kind of an upgrade that has failed, and waits for a repair.
 REPAIR = "repair"

@@ -15,7 +15,7 @@ from nanny_ops.control.guests.store.word_store import Choice, Hold
 from nanny_ops.control.guests.stored_exclusion import StoredExclusion
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.exclusion import TAG
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import stamp
 
 

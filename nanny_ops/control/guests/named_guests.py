@@ -6,7 +6,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests import schedule_numbers
 from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.guests.store.word_store import Part
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests.store import record_store, word_store
 from nanny_ops.control.guests.store.record_store import Record
 from nanny_ops.control.guests.store.word_store import Choice
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 
 
 def release(tx: Tx, team_id: str, vmid: int) -> None:

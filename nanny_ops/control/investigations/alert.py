@@ -18,7 +18,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NannyError, NotFound
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.views.alert import Alert, AlertResult
 
 #: The first of these labels that an alert has names its target; ``id`` only in the form of the Proxmox VE exporter.

@@ -29,7 +29,7 @@ from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import EPOCH, TICK
 
 log = structlog.get_logger()

@@ -17,7 +17,7 @@ from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
 from nanny_ops.protocol.maintenance import MaintenanceNode
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 
 
 def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:

@@ -26,9 +26,9 @@ from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol import image_name, package_name, updater
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
 from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import parse_stamp, stamp, stamp_optional
 from nanny_ops.protocol.text.plural import first_of
 

@@ -17,9 +17,9 @@ from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.release_upgrades import upgrade
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.logic import next_release
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_report import System
 from nanny_ops.protocol.readiness import FleetCheck, ReadinessReport, ReadinessRequest, ReadinessRow, State
+from nanny_ops.protocol.selection import Select
 
 #: Maximum number of checks that one request orders.
 MAX_ORDERS = 500

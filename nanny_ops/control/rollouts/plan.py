@@ -28,7 +28,6 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.support.digest import digest_of
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
-from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
     MAX_TARGETS,
@@ -39,6 +38,7 @@ from nanny_ops.protocol.rollout import (
     RolloutRequest,
     RolloutTerms,
 )
+from nanny_ops.protocol.selection import Skipped
 from nanny_ops.protocol.text.clock import EPOCH, stamp
 
 #: Windows that are searched for the estimated end, and digits that identify a hash.

@@ -9,8 +9,8 @@ from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.protocol.logic import plan_words, schedule_words
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import Schedule, ScheduleChanges, ScheduleRequest
+from nanny_ops.protocol.selection import Select
 
 Names = dict[tuple[str, str], str]
 

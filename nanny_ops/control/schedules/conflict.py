@@ -14,8 +14,8 @@ from nanny_ops.control.windows import occurrence
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.control.windows.store import Window
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 
 
 class Targets:

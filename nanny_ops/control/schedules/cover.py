@@ -13,8 +13,8 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.rollouts.store import careful_store
 from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.control.schedules.store import schedule_store
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 
 #: A careful rollout counts as a schedule for so long, since cron or a playbook may start one each month.
 CRON_DAYS = 35

@@ -11,11 +11,11 @@ from nanny_ops.protocol.logic.plan_words import pace
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.option import Line
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_order import ANY_STORAGE, DECLARED
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.rollout import Ring
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import counted
 

@@ -28,8 +28,8 @@ from nanny_ops.protocol.operation import Ack, Outcome, Status
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.support.processes import TIME_LIMIT
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.conftest import emptied
 from tests.unit.control.orders.test_lifecycle import order
 from tests.unit.control.sqlite_store import NOW
@@ -42,7 +42,7 @@ ROUNDS = 25
 
 
 class Planes:
-    """Two control planes' stores on one database, with batch_site's cluster in it."""
+    """Two control planes' stores on one database, with cluster_site's cluster in it."""
 
     def __init__(self, url: str) -> None:
         self.both = (Database(url), Database(url))
@@ -89,7 +89,7 @@ def planes(address: str) -> Iterator[Planes]:
     made = Planes(emptied(address))
     schema.upgrade(made.one)
     made.one.write_now(lambda tx: team_store.ensure_default(tx, NOW))
-    batch_site.build(made.one, NOW)
+    cluster_site.build(made.one, NOW)
     yield made
     for one in made.both:
         one.close()
@@ -239,7 +239,7 @@ def test_cancel_racing_a_result_keeps_the_real_outcome(planes: Planes) -> None:
 def _shared_storage(planes: Planes, homes: dict[int, HostAgent]) -> None:
     """Put the guests that are ordered for on one storage, each on its agent's node."""
     body = {"rootfs": "shared:vm-disk-0,size=8G", "node": "pve1"}
-    guests = [batch_site.guest(200 + n, "ct", agent.hostname, NOW, body=body) for n, agent in homes.items()]
+    guests = [cluster_site.guest(200 + n, "ct", agent.hostname, NOW, body=body) for n, agent in homes.items()]
     seen = Storage(
         "s", TEAM, "c1", "c1", "pve1", "shared", "zfspool", "available", True, "rootdir", 0, 1, "a1", EPOCH, EPOCH
     )

@@ -11,7 +11,7 @@ from nanny_ops.control.app import open_database
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import make_server, sign_in
 from tests.support.console import OpenConsole, check_page, confirm
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 
 NEXT_MONTH = f"{now().replace(day=1) + timedelta(days=31):%Y-%m}"
 
@@ -20,7 +20,7 @@ NEXT_MONTH = f"{now().replace(day=1) + timedelta(days=31):%Y-%m}"
 def url(tmp_path: Path) -> Iterator[str]:
     server = make_server(tmp_path / "data")
     database = open_database(server.settings)
-    batch_site.build(database, now())
+    cluster_site.build(database, now())
     database.close()
     server.start()
     try:

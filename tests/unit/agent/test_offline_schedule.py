@@ -25,7 +25,7 @@ from nanny_ops.protocol.agents.offline_schedule import schedule_message
 from tests.fakes.control_plane import FakeControlPlane, make_context
 from tests.fakes.machine_client import FakeMachineClient, result
 from tests.fakes.policies import with_own_scripts
-from tests.unit.control.batch_site import TEAM, guest
+from tests.unit.control.cluster_site import TEAM, guest
 
 ALLOWED = with_own_scripts(offline_windows=True)
 

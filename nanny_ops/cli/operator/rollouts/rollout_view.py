@@ -35,8 +35,8 @@ from nanny_ops.client import Client
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.plan_words import pace
-from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import FINAL_STATES, MAX_TARGETS, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
+from nanny_ops.protocol.selection import Skipped
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
 

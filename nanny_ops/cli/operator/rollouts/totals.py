@@ -8,7 +8,7 @@ from nanny_ops.cli.terminal.table import (
     warn,
 )
 from nanny_ops.protocol import kept_by
-from nanny_ops.protocol.patch_batch import Skipped
+from nanny_ops.protocol.selection import Skipped
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.verdict import NAMED
 

@@ -13,8 +13,8 @@ from sqlalchemy import insert, select, update
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.patch import package_exceptions as holds
 from nanny_ops.control.db.tables.schedule import schedules
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_order import HoldScope
+from nanny_ops.protocol.selection import Select
 
 Part = Literal["select", "exclude"]
 _PARTS: tuple[Part, ...] = ("select", "exclude")

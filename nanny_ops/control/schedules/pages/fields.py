@@ -10,10 +10,10 @@ from nanny_ops.control.console.terms import MAINTENANCE_SWITCHES
 from nanny_ops.control.windows.pages.fields import rows, seconds, text, with_empty_rows
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol.logic import probe_text
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.rollout import Ring, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text import duration
 
 RING_NUMBERS = ("percent", "concurrency", "max_failures", "max_failure_percent")

@@ -21,8 +21,8 @@ from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.pages import fields as window_fields
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import SAFEGUARDS, Schedule, ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.window import Blackouts, WindowRequest
 
 router = make_router()

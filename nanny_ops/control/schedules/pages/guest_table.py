@@ -7,9 +7,9 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console.page import Visit
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.schedule import Schedule
+from nanny_ops.protocol.selection import Skipped
 from nanny_ops.protocol.text.plural import at_least, counted
 
 _LEFT_OUT = {"excluded": "Not in this schedule.", "stopped": "Not running."}

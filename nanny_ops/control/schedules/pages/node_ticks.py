@@ -9,7 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.schedules.pages.ticks import BEFORE, FIELD, FUTURE, Choice
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 
 
 def choices(tx: Tx, team_id: str) -> list[Choice]:

@@ -14,8 +14,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.errors import ValidationFailed
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 
 #: A larger fleet is selected by rules alone.
 MAX_GUESTS = 500

@@ -22,7 +22,7 @@ from nanny_ops.protocol.prune import KeptSnapshot, Pruning
 from nanny_ops.protocol.text.clock import from_micros
 from tests.support.operator_client import EMAIL
 from tests.unit.cli.operator.support.test_repetition import COMMANDS
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.windows.test_ical_reader import calendar
 
 __all__ = ["COMMANDS"]

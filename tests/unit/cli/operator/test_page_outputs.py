@@ -19,14 +19,14 @@ from nanny_ops.client import Client
 from nanny_ops.protocol.patch_report import Protection, Watch
 from tests.support import transcripts
 from tests.support.tree import ROOT
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.maintenance.site import Nodes
 
 
 @pytest.fixture
 def site(request: pytest.FixtureRequest, now: datetime, monkeypatch: pytest.MonkeyPatch) -> Nodes:
     """Return three nodes with a guest each, all checked but web3; time passes while a command watches."""
-    monkeypatch.setattr(batch_site, "build", lambda *_: None)  # the app gets no other cluster
+    monkeypatch.setattr(cluster_site, "build", lambda *_: None)  # the app gets no other cluster
     fleet = request.getfixturevalue("fleet")
     control = fleet.app.state.control
     nodes = Nodes(control.database, now)

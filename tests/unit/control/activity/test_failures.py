@@ -8,7 +8,7 @@ from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 
 @pytest.mark.parametrize(("states", "shown"), [(["failed"], {"patch"}), (["failed", "missed"], {"patch", "rollout"})])

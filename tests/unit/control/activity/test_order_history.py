@@ -7,7 +7,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.patch import PatchRequest
-from tests.unit.control.batch_site import PERSON, build
+from tests.unit.control.cluster_site import PERSON, build
 
 
 def add_ended(

@@ -8,7 +8,7 @@ from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.patch_report import Watch
 from tests.unit.control.activity.test_order_history import add_ended
-from tests.unit.control.batch_site import PERSON, TEAM, build
+from tests.unit.control.cluster_site import PERSON, TEAM, build
 from tests.unit.control.schedules.site import ScheduledFleet
 
 FAILED, PASSED = {"level": "failed", "reasons": [{"code": "disk_full"}]}, {"level": "success"}

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from nanny_ops.control.activity import target_detail
 from nanny_ops.control.db.database import Database
 from tests.unit.control.activity.test_order_history import add_ended
-from tests.unit.control.batch_site import PERSON, build
+from tests.unit.control.cluster_site import PERSON, build
 
 
 def test_a_guest_has_the_agent_of_its_node_and_only_its_own_orders(database: Database, now: datetime) -> None:

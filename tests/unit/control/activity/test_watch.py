@@ -20,7 +20,7 @@ from nanny_ops.errors import NotFound
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, Step
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.orders.test_lifecycle import order
 
 AGENT = HostAgent("a1", team_store.DEFAULT, "pve1")
@@ -34,7 +34,7 @@ class Site:
 
     def __init__(self, database: Database, directory: Path, now: datetime) -> None:
         self.database, self.outputs, self.now = database, Outputs(directory), now
-        batch_site.build(database, now)
+        cluster_site.build(database, now)
 
     def place(self, name: str = "patch-1", **more: Any) -> StoredOrder:
         made = replace(order(self.now, name, AGENT), **more)

@@ -11,7 +11,7 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.text.clock import stamp
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 
 def test_newer_holds_and_exclusions_are_announced_once(fleet: TestClient, tmp_path: Path, now: datetime) -> None:

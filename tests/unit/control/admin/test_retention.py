@@ -27,7 +27,7 @@ from nanny_ops.protocol.agents.enrollment import DeviceAuthStart
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.clock import TICK, stamp
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.cost import cost_of
 
 
@@ -110,7 +110,7 @@ class Attic:
 
 @pytest.fixture
 def attic(database: Database, tmp_path: Path, now: datetime) -> Attic:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     return Attic(database, Outputs(tmp_path), now)
 
 

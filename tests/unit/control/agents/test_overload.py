@@ -43,7 +43,7 @@ from nanny_ops.protocol.agents.dialect import NANNYAGENT
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.busy_writer import busy_writer
 from tests.unit.control.agents.test_metrics import reading
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 OWN, OTHER = HostAgent("a1", TEAM, "pve1"), HostAgent("a2", TEAM, "pve2")
 

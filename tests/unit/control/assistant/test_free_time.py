@@ -1,8 +1,8 @@
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.window import WindowRequest
 from tests.unit.control.assistant.site import Site
 

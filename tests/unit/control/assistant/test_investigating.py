@@ -22,7 +22,7 @@ from nanny_ops.control.orders import lifecycle, order_kind
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.operation import ENDED
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.investigations.site import AGENT, Model, Site
 
 ASSISTANT = replace(PERSON, roles={TEAM: "operator"}, scopes=frozenset({"read", "investigate"}))

@@ -16,7 +16,7 @@ from nanny_ops.control.orders.store import job_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.assistant import Action
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.sqlite_store import NOW
 
 SETTINGS = Settings(max_thread_messages=6)

@@ -7,8 +7,8 @@ from nanny_ops.control.chat.store import run_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders.store.retention_store import drop
 from nanny_ops.protocol.documents.chat import ChatSession
-from tests.unit.control.batch_site import PERSON
 from tests.unit.control.chat.site import answer, claim, place
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.sqlite_store import NOW
 
 

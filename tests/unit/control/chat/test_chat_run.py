@@ -11,8 +11,8 @@ from nanny_ops.control.db.tables.core import teams
 from nanny_ops.control.orders import jobs
 from nanny_ops.errors import Forbidden, RunFailed
 from nanny_ops.protocol.text.clock import EPOCH
-from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.chat.site import add_person, claim, place
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.sqlite_store import NOW
 
 

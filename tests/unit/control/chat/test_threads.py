@@ -14,8 +14,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.thread import ThreadRequest
-from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.chat.site import SETTINGS, add_person, answer, place
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.sqlite_store import NOW
 
 

@@ -9,7 +9,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.console import live
 from nanny_ops.control.console.live import Watcher, read_changes
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 
 async def test_a_change_is_announced_to_its_team_only(fleet: TestClient, now: datetime) -> None:

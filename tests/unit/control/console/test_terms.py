@@ -7,8 +7,8 @@ import pytest
 from nanny_ops.control.console import terms
 from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.window import WindowRequest
 
 

@@ -15,8 +15,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 BEFORE = "0067"
 SKIPPED = {"target": "lxc:102", "name": "db1", "node": "pve1", "why": "stopped", "reason": "The guest is stopped."}
@@ -54,7 +54,7 @@ def place(database: Database, now: datetime, agent_id: str, vmid: str, **ended: 
 def test_a_batch_becomes_an_ended_rollout_and_its_open_task_begins(
     database: Database, now: datetime, cancelled_at: int | None, end: tuple[str, str]
 ) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     good = place(database, now, "a2", "101", status="completed", outcome="ok")
     bad = place(database, now, "a2", "", status="failed", outcome="script_failed", reason="Exit code 1.")
     waiting = place(database, now, "a1", "100")
@@ -90,6 +90,6 @@ def test_a_batch_becomes_an_ended_rollout_and_its_open_task_begins(
 def test_a_subscription_to_batches_gets_the_events_of_rollouts(
     database: Database, now: datetime, before: list[str], after: list[str]
 ) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     upgrade_with(database, [], before)
     assert database.read_now(lambda tx: notification_store.get(tx, "hook")).events == after

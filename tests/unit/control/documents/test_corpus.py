@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.documents import corpus
 from nanny_ops.protocol.documents.corpus import CorpusRequest
 from nanny_ops.protocol.text.clock import EPOCH
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 ADMIN = Person("user-1", "admin@example.com", "", is_admin=False, roles={TEAM: "admin"})
 TEXTS = (

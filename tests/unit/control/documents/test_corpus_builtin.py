@@ -10,7 +10,7 @@ from nanny_ops.control.documents import corpus, corpus_builtin
 from nanny_ops.control.orders import jobs
 from nanny_ops.control.orders.store import order_store, retention_store
 from nanny_ops.protocol.text.clock import EPOCH
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 #: Model-labelled: a question, and the title of the runbook that answers it.
 QUESTIONS = {

@@ -34,7 +34,7 @@ from nanny_ops.protocol.regression import CRASHED
 from nanny_ops.protocol.text import printed_command
 from tests.support.bare import bare
 from tests.support.typed_command import said, typed
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.downgrades import site
 from tests.unit.control.downgrades.site import Node
 from tests.unit.control.maintenance.site import Nodes
@@ -165,7 +165,7 @@ def twin(admin: Admin) -> None:
     """Another cluster has a guest with the same VMID and name."""
     now = admin.node.now
     cluster = proxmox_store.Cluster("c2", DEFAULT, "far-1", "far", 1, 1, 1, {}, "a2", now, now)
-    other = batch_site.guest(100, "web1", "pve1", now, id="guest-far", scope="c2", cluster_pk="c2", reported_by="a2")
+    other = cluster_site.guest(100, "web1", "pve1", now, id="guest-far", scope="c2", cluster_pk="c2", reported_by="a2")
     admin.node.write(lambda tx: proxmox_store.put(tx, cluster, known=False))
     admin.node.write(lambda tx: inventory_store.add_guests(tx, [other]))
     likely(admin)
@@ -174,7 +174,7 @@ def twin(admin: Admin) -> None:
 def host(admin: Admin) -> None:
     """A node, whose name a guest has too."""
     node, policy = admin.node, PolicyReport(file="policy.toml", host_downgrades=True)
-    node.write(lambda tx: inventory_store.add_guests(tx, [batch_site.guest(200, "pve1", "pve1", node.now)]))
+    node.write(lambda tx: inventory_store.add_guests(tx, [cluster_site.guest(200, "pve1", "pve1", node.now)]))
     node.write(lambda tx: policies.ingest(tx, HostAgent("a1", DEFAULT, "a1"), policy, node.now))
     admin.monkeypatch.setattr(site, "WEB1", {"agent_id": "a1"})
     node.guilty = "nginx"

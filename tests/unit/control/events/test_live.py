@@ -7,7 +7,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.store import live_store
 from tests.unit.control.activity.test_order_history import add_ended
-from tests.unit.control.batch_site import TEAM, build
+from tests.unit.control.cluster_site import TEAM, build
 
 
 def test_live_watch_detects_changes_progress_and_offline_agents(database: Database, now: datetime) -> None:

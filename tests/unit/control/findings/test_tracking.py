@@ -29,8 +29,8 @@ from nanny_ops.errors import Forbidden
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.finding import TOPICS
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from tests.unit.control.assistant.site import TEAM, Site
 
 SIGHTING = Sighting("no_backup", "cluster", "guest-1", "web (101)", "/console/guests/guest-1", "It has no backup.")

@@ -17,8 +17,8 @@ from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.pve.guest import Snapshot as Listed
 from nanny_ops.protocol.snapshot import SnapshotRow, description
 from nanny_ops.protocol.text.clock import SECOND, stamp
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 
 class Site:
@@ -26,7 +26,7 @@ class Site:
 
     def __init__(self, database: Database, now: datetime) -> None:
         """Build it."""
-        batch_site.build(database, now)
+        cluster_site.build(database, now)
         self.database, self.now, self.count = database, now, 0
 
     def write(self, work: Any) -> Any:

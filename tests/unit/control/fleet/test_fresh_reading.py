@@ -9,7 +9,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import fresh_reading, selection
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.fleet.site import Site
 

@@ -9,7 +9,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
-from tests.unit.control.batch_site import PERSON, TEAM, build
+from tests.unit.control.cluster_site import PERSON, TEAM, build
 
 
 def test_search_combines_words_and_filters(database: Database, now: datetime) -> None:

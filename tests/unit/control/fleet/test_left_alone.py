@@ -20,7 +20,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NoScriptForTarget
 from nanny_ops.protocol.patch import PatchRequest
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet

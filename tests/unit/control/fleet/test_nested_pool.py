@@ -8,9 +8,9 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import selection, selection_warning
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import GuestFilter
-from nanny_ops.protocol.patch_batch import Select
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import TEAM
+from nanny_ops.protocol.selection import Select
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import TEAM
 
 POOLS = ("prod", "prod/shop", "prod/shop/eu", "prod/shopping", "production-copy", "Prod/x", "test/prod", "a_b/c")
 COVERED = {
@@ -23,8 +23,8 @@ COVERED = {
 
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
-    batch_site.build(database, now)
-    rows = [batch_site.guest(vmid, f"g{vmid}", "pve1", now, pool=pool) for vmid, pool in enumerate(POOLS, 200)]
+    cluster_site.build(database, now)
+    rows = [cluster_site.guest(vmid, f"g{vmid}", "pve1", now, pool=pool) for vmid, pool in enumerate(POOLS, 200)]
     database.write_now(lambda tx: inventory_store.add_guests(tx, rows))
     return database
 

@@ -14,8 +14,8 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import agent_decision, node_claim, proxmox, selection
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.pve.proxmox import LxcReport, NodeReport
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import TICK, stamp
 from tests.unit.control.fleet.site import REPORT
 from tests.unit.control.fleet.test_data_handover import WHO, Alone

@@ -5,7 +5,7 @@ import pytest
 from nanny_ops.control.fleet import interface, own_machine
 from nanny_ops.control.rollouts import kind as rollout_kind
 from tests.fakes.simulated_fleet import SimulatedFleet, request
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.rollouts.site import CANARY
 

@@ -21,8 +21,8 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Caution, PatchReport, RemainingPackage, System
 from nanny_ops.protocol.text.clock import SECOND
 from nanny_ops.protocol.views.upkeep import UpkeepRow
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.cost import cost_of
 
 DEBIAN = System(id="debian", version="12", name="Debian GNU/Linux 12 (bookworm)")
@@ -32,7 +32,7 @@ class Results:
     """Ends patch operations on the guests of the site."""
 
     def __init__(self, database: Database, now: datetime) -> None:
-        batch_site.build(database, now)
+        cluster_site.build(database, now)
         self.database, self.now, self.count = database, now, 0
 
     def end(

@@ -13,10 +13,10 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import from_micros
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.cost import cost_of
 
 RUNNING = {"lxc:100", "lxc:101", "qemu:106", "lxc:108"}
@@ -24,13 +24,13 @@ RUNNING = {"lxc:100", "lxc:101", "qemu:106", "lxc:108"}
 
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     return database
 
 
 def choose(site: Database, wanted: Select, unwanted: Select | None = None, **more: Any) -> selection.SelectionResult:
     values = {"start_stopped": False, **more}
-    return site.read_now(lambda tx: selection.choose(tx, batch_site.TEAM, wanted, unwanted or Select(), **values))
+    return site.read_now(lambda tx: selection.choose(tx, cluster_site.TEAM, wanted, unwanted or Select(), **values))
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -87,14 +87,14 @@ def test_the_agent_is_the_one_on_the_guests_node_now(site: Database) -> None:
 
 def test_selection_by_updates_skips_unchecked_targets_as_unknown(site: Database) -> None:
     rows = [
-        package_store.Package("a1", "lxc:100", "nginx", batch_site.TEAM, "1", "2", True, "patch-1", from_micros(1)),
+        package_store.Package("a1", "lxc:100", "nginx", cluster_site.TEAM, "1", "2", True, "patch-1", from_micros(1)),
         # Known by another agent of the cluster, from before the guest moved.
-        package_store.Package("a1", "lxc:101", "nginx", batch_site.TEAM, "1", "2", None, "patch-1", from_micros(1)),
-        package_store.Package("a2", "lxc:108", "nginx", batch_site.TEAM, "2", "2", True, "patch-1", from_micros(1)),
+        package_store.Package("a1", "lxc:101", "nginx", cluster_site.TEAM, "1", "2", None, "patch-1", from_micros(1)),
+        package_store.Package("a2", "lxc:108", "nginx", cluster_site.TEAM, "2", "2", True, "patch-1", from_micros(1)),
     ]
     looked = StoredOrder(
         "patch-1",
-        batch_site.TEAM,
+        cluster_site.TEAM,
         "a1",
         "patch",
         "completed",
@@ -126,7 +126,9 @@ def test_selection_rejects_an_invalid_vmid_range(site: Database, text: str) -> N
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_selection_does_not_read_the_orders_of_the_past(site: Database) -> None:
     def choose_all(tx: Tx) -> selection.SelectionResult:
-        return selection.choose(tx, batch_site.TEAM, Select(updates="any"), Select(os=["alpine"]), start_stopped=False)
+        return selection.choose(
+            tx, cluster_site.TEAM, Select(updates="any"), Select(os=["alpine"]), start_stopped=False
+        )
 
     before = cost_of(site, choose_all)
     ended = [
@@ -166,7 +168,7 @@ def test_selection_takes_a_vm_that_is_off_by_its_last_check(
 ) -> None:
     def add(tx: Tx) -> None:
         inventory_store.add_guests(
-            tx, [batch_site.guest(300, "off", "pve1", now, kind="qemu", ostype="l26", status=status)]
+            tx, [cluster_site.guest(300, "off", "pve1", now, kind="qemu", ostype="l26", status=status)]
         )
         patch_status_store.put(tx, patch_status_store.PatchStatus("c1", "qemu:300", TEAM, body=checked))
 

@@ -16,7 +16,7 @@ from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.patching import prune
 from nanny_ops.protocol.pve.guest import Snapshot as Listed
 from nanny_ops.protocol.snapshot import description
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.fleet.snapshot_site import Site
 
 pytestmark = pytest.mark.safeguard

@@ -6,7 +6,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.fleet import proxmox
 from nanny_ops.protocol.pve.proxmox import LxcReport
 from tests.support.typed_command import said
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.patching import test_exclusion
 
 sim = test_exclusion.sim

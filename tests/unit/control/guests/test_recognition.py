@@ -25,8 +25,8 @@ from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_fleet import PERSON
 from tests.unit.control.fleet.site import Site

@@ -9,7 +9,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.http import named_guest
 from nanny_ops.errors import NotFound
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 
 ORDERS = {
     "patches": {"mode": "dry-run"},
@@ -47,7 +47,7 @@ def test_a_wrong_name_never_means_a_host_or_all_guests(fleet: TestClient) -> Non
 
 def test_namesakes_are_listed_only_to_their_team(fleet: TestClient) -> None:
     control = fleet.app.state.control
-    twin = batch_site.guest(200, "web1", "pve2", control.clock())
+    twin = cluster_site.guest(200, "web1", "pve2", control.clock())
     control.database.write_now(lambda tx: inventory_store.add_guests(tx, [twin]))
     answer = fleet.post("/api/reboots", json={"guest": "web1"})
     assert answer.status_code == 409

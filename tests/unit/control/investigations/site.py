@@ -1,4 +1,4 @@
-"""An investigator on the cluster of ``batch_site``, with a scripted model and an agent that runs nothing."""
+"""An investigator on the cluster of ``cluster_site``, with a scripted model and an agent that runs nothing."""
 
 import asyncio
 import json
@@ -30,7 +30,7 @@ from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.investigation import Investigation, InvestigationRequest
 from tests.fakes.model import machine_output
-from tests.unit.control.batch_site import PERSON, TEAM, build
+from tests.unit.control.cluster_site import PERSON, TEAM, build
 
 AGENT = HostAgent("a1", TEAM, "pve1")
 

@@ -8,7 +8,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.investigations import alert as investigation_alert
 from nanny_ops.control.orders import order_service
 from nanny_ops.protocol.views.alert import Alert, AlertResult
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.investigations.site import AGENT, Site
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.investigations import context
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.investigations.site import Site
 
 

@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.settings import ModelSettings
 from tests.fakes.model import resolution
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.investigations.site import AGENT, Model, Site
 
 HOSTED = {"llm_provider": "openai", "llm_model": "m"}

@@ -20,7 +20,7 @@ from nanny_ops.errors import (
 from nanny_ops.protocol.diagnosis import DiagnosticStep
 from nanny_ops.protocol.operation import Ack
 from tests.fakes.model import machine_output, resolution
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.investigations.site import AGENT, Model, Site
 
 

@@ -9,7 +9,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.investigation import InvestigationReport, InvestigationRequest
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.investigations.site import AGENT, Site
 
 OWN = InvestigationRequest(agent_id=AGENT.id, issue="It is slow\0 today")

@@ -5,7 +5,7 @@ from datetime import timedelta
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders import order_service
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.investigations.site import AGENT, Site
 
 

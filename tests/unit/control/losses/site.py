@@ -22,7 +22,7 @@ from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.protocol.loss import Loss
 from tests.support.operator_client import EMAIL, place_patch
 from tests.support.typed_command import typed
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 Rows = dict[tuple[Any, ...], dict[str, Any]]
 MAIL = "--server 127.0.0.1:1 --mail"

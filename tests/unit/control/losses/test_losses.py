@@ -26,7 +26,7 @@ from nanny_ops.protocol.window import WindowRequest
 from tests.support.form_fields import confirmed, question_of
 from tests.support.operator_client import PASSWORD, click, csrf_of, sign_in_as
 from tests.support.ports import free_port
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.losses.site import MAIL, Site
 
 WEEK = ("schedule add week sat 02:00 --exclude-vmid 100 --exclude vim", "window change week --blackout 2031-01-01")

@@ -10,7 +10,7 @@ from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.notification import NotificationRequest
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.documents.test_corpus import ADMIN
 
 #: Mails are read in the outbox, and never sent.

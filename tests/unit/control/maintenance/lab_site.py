@@ -23,7 +23,7 @@ from nanny_ops.protocol.reboot import RebootResult
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import Job
 from tests.fakes.simulated_pve import SimulatedPve
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.maintenance.site import Nodes
 
 

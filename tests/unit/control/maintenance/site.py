@@ -13,7 +13,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceAction, MaintenanceRequest
 from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.fakes.simulated_fleet import Job, SimulatedFleet
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 HOMES = {100: "pve1", 101: "pve2", 102: "pve3"}
 #: The orders that change a node, in order.

@@ -11,7 +11,7 @@ from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.protocol.maintenance import MaintenanceNode
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
 
 Answer = TypeVar("Answer")

@@ -8,7 +8,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.maintenance import drain
 from nanny_ops.errors import Conflict
 from nanny_ops.machine.trust.policy import Policy, report
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.maintenance.site import Nodes
 
 

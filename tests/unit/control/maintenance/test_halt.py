@@ -12,7 +12,7 @@ from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
 from nanny_ops.machine.drain import evacuation
 from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.text import phrases
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
 from tests.unit.control.rollouts.test_verdict import SOCKET

@@ -11,7 +11,7 @@ from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import NodeStep
 from nanny_ops.protocol.patch import PatchRequest
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.maintenance.site import HOMES, Nodes
 
 

@@ -16,7 +16,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.regression import CRASHED, Regression, SuspectedUpdate
 from nanny_ops.protocol.report import WorkReport
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.site import Nodes
 

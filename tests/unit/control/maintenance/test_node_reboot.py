@@ -17,7 +17,7 @@ from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.loss import UNKNOWN, Loss
 from nanny_ops.protocol.reboot import RebootRequest
 from tests.support.tree import modules
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
 

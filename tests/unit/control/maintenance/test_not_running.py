@@ -5,7 +5,7 @@ import pytest
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.protocol.patch_report import KERNEL_PINNED, Caution, Protection
 from nanny_ops.protocol.text import phrases
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.site import CHANGES, Nodes
 

@@ -39,7 +39,7 @@ from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_cluster import GIB, SimulatedCluster
 from tests.fakes.simulated_fleet import Job
 from tests.support import careful
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.maintenance.stored_step import at_step
 from tests.unit.control.rollouts.site import WATCHED, watch_all

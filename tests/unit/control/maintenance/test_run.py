@@ -9,7 +9,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.schedules import metrics as schedule_metrics
 from nanny_ops.protocol.text.clock import stamp
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
 
 

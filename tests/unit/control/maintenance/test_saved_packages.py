@@ -9,7 +9,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.patch import ScriptUpload
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.probe import MAX_PROBES
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
 
 UNIT = {"kind": "unit", "unit": "pveproxy"}

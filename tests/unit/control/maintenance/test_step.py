@@ -15,7 +15,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.text.clock import EPOCH
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes
 
 

@@ -18,7 +18,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.drain import DrainGuest, Gate, Votes
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.maintenance.stored_step import at_step
 

@@ -4,7 +4,7 @@ from nanny_ops.control.assistant import overview_items
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.settings import Settings
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.maintenance.lab_site import Site
 
 

@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Later
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.text.clock import EPOCH
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.orders.test_leases import ONE, TWO, Plane, filled
 
 BOUNDS = Bounds(node=2, storage=1, cluster=3)
@@ -99,7 +99,7 @@ def test_protected_patches_are_limited_per_storage(plane: Plane) -> None:
     at = EPOCH
     disks = {1: "shared:vm-1-disk-0,size=8G", 2: "shared:vm-2-disk-0", 3: "local:vm-3-disk-0"}
     guests = [
-        batch_site.guest(vmid, "ct", "one", at, scope="cluster-1", cluster_pk="cluster-1", reported_by=ONE.id,
+        cluster_site.guest(vmid, "ct", "one", at, scope="cluster-1", cluster_pk="cluster-1", reported_by=ONE.id,
                          body={"rootfs": disk, "mp0": "/srv,mp=/srv", "node": "one"})
         for vmid, disk in disks.items()
     ]  # fmt: skip

@@ -12,7 +12,7 @@ from nanny_ops.control.orders.driver import Driver
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 
 def test_a_step_that_fails_is_postponed_and_the_others_go_on(

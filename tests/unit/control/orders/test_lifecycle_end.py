@@ -13,12 +13,12 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.lifecycle import emit_end
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import Kind
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 
 def test_end_event_carries_the_target_and_outcome_details(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     at = now
     order = StoredOrder(
         "patch-1", TEAM, "a1", "patch", "completed", "lxc:100", {"mode": "apply"}, "user-1", at, at, at, outcome="ok"
@@ -45,7 +45,7 @@ def test_end_event_carries_the_target_and_outcome_details(database: Database, no
 
 @pytest.mark.parametrize("kind", get_args(Kind))
 def test_end_event_can_be_filtered_by_order_kind(database: Database, now: datetime, kind: str) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     at, request = now, {"mode": "apply"}
     order = StoredOrder("order-1", TEAM, "a1", kind, "completed", "host", request, "user-1", at, at, at, outcome="ok")
     database.write_now(lambda tx: emit_end(tx, order, now))

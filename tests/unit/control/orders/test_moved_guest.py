@@ -22,7 +22,7 @@ from nanny_ops.protocol.investigation import InvestigationRequest
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.fleet.site import Site
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

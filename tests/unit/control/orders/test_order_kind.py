@@ -14,7 +14,7 @@ from nanny_ops.control.orders.store.order_store import ID_PREFIXES, StoredOrder
 from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.order import Order, OrderRecord, OrderRequest, OrderResult
 from nanny_ops.protocol.patch import ScriptUpload
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)
 
@@ -82,8 +82,8 @@ class Shout(OrderKind[OrderRequest, OrderResult, Order]):
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_by_default_an_agent_runs_a_script_of_the_team(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
-    kind, person = Shout(), batch_site.PERSON
+    cluster_site.build(database, now)
+    kind, person = Shout(), cluster_site.PERSON
     upload = ScriptUpload(name="shout", content="#!/bin/sh\n")
     script, _ = database.write_now(lambda tx: scripts.add(tx, person, upload, now))
     request = OrderRequest(agent_id="a1", vmid=100, script_id=script.id, args=["hello"])

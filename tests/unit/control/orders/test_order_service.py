@@ -15,8 +15,8 @@ from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.reboot import RebootRequest, RebootResult
 from nanny_ops.protocol.text.clock import stamp
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.patching.test_hold import AGENT
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -26,7 +26,7 @@ ASKED = {"reason": "r", "timeout_seconds": 60}
 
 
 def test_place_get_and_cancel_check_permissions_and_state(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     agent = database.read_now(lambda tx: order_service.get_agent(tx, PERSON, "a1"))
     for who, wrong in ((VIEWER, Forbidden), (STRANGER, NotFound)):
         with pytest.raises(wrong):

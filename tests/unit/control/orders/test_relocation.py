@@ -16,13 +16,13 @@ from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import from_micros
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     return database
 
 

@@ -9,13 +9,13 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import channel_of
 from nanny_ops.control.orders.replay import Subscription, missed
 from nanny_ops.protocol.patch import PatchRequest
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 
 
 def test_many_subscribers_share_their_statements(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     request = PatchRequest(agent_id="a1", mode="dry-run")
-    placed, _ = database.write_now(lambda tx: order_service.place(tx, batch_site.PERSON, "patch", request, "", now))
+    placed, _ = database.write_now(lambda tx: order_service.place(tx, cluster_site.PERSON, "patch", request, "", now))
     topics, statements = [channel_of(placed)], []
     own = [Subscription("a1", topics, last_seen) for last_seen in (None, 0, 10**9)]
     others = [Subscription("a1", [], None)]

@@ -8,7 +8,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.errors import Conflict, ValidationFailed
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 
@@ -19,7 +19,7 @@ def find(database: Database, vmid: str | int, lxc_id: str = "") -> order_target.
 
 
 def test_target_kind_comes_from_the_inventory(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     assert find(database, "") == order_target.Target("host")
     assert [find(database, vmid).name for vmid in (100, "qemu-106", 999, "vm/999")] == [
         "lxc:100", "qemu:106", "lxc:999", "qemu:999",
@@ -28,7 +28,7 @@ def test_target_kind_comes_from_the_inventory(database: Database, now: datetime)
 
 
 def test_deleted_template_or_wrong_kind_guest_is_rejected(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     for vmid, why in ((103, "no longer exists"), (104, "is a template")):
         with pytest.raises(Conflict, match=why):
             find(database, vmid)

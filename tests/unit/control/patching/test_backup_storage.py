@@ -12,7 +12,7 @@ from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.control.patching import forecast_protection
 from nanny_ops.control.patching.backup_storage import choose
 from nanny_ops.protocol.agents.policy import JobToken
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 GIB = 1024**3
 DISK = {"rootfs": "zfs:subvol-100-disk-0,size=20G"}

@@ -22,8 +22,8 @@ from nanny_ops.protocol.before_patch import MAX_BASELINE, BeforePatch
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, Protection, Watch
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 PACKED = "cGFja2VkIGJhc2VsaW5l"
 WATCHED = PatchReport(watch=Watch(result="healthy"), protection=Protection(kind="snapshot", name="nanny-1", ours=True))
@@ -31,7 +31,7 @@ WATCHED = PatchReport(watch=Watch(result="healthy"), protection=Protection(kind=
 
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     return database
 
 

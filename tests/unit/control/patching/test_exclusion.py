@@ -19,7 +19,7 @@ from nanny_ops.control.fleet import left_alone
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support.operator_client import sign_in_as, submit
 from tests.support.typed_command import said, typed
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 SHOP = "/api/proxmox/guests/guest-110"
 HOME = {"select": {"clusters": ["home"]}, "all": False}

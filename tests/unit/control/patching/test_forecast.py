@@ -21,10 +21,10 @@ from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.pve.inventory import GuestUsage, InventoryReport, NodeUsage
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.rollout import PlannedTarget
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import EPOCH, from_micros
 from tests.fakes.simulated_fleet import PERSON, TEAM, request
 from tests.unit.control.schedules.site import ScheduledFleet

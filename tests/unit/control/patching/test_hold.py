@@ -20,12 +20,12 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, PatchTerms, ResultMetadata
-from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 from nanny_ops.protocol.rollout import RolloutRequest
+from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.text.clock import stamp
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 AGENT = HostAgent("a1", TEAM, "pve1")
@@ -33,7 +33,7 @@ AGENT = HostAgent("a1", TEAM, "pve1")
 
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     return database
 
 

@@ -17,8 +17,8 @@ from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import Difference, PackageChange, PatchOperation, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.patching.test_hold import AGENT, begins, placed, row
 
 SQLITE = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
@@ -29,7 +29,7 @@ NEW = PackageChange(name="libnew", version="1", action="install")
 
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     return database
 
 

@@ -26,7 +26,7 @@ from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.prune import PruneRequest, PruneResult, Pruning, Removal, RemovalOutcome
 from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import from_micros, stamp
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.fleet.snapshot_site import Site
 
 A1 = HostAgent("a1", TEAM, "pve1")

@@ -31,10 +31,10 @@ from nanny_ops.protocol.reboot import RebootResult
 from nanny_ops.protocol.text.clock import parse_stamp, stamp
 from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.fakes.simulated_fleet import Job
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.schedules.site import ScheduledFleet
 
-AGENT = HostAgent("a1", batch_site.TEAM, "pve1")
+AGENT = HostAgent("a1", cluster_site.TEAM, "pve1")
 COMMON = {"id": "lost-1", "agent_id": "a1", "status": "pending", "timeout_seconds": 600}
 GUEST = {"lxc_id": "lxc-100", "vmid": "100", "target": "lxc:100"}
 SCRIPT = {"script_id": "gone-1", "script_url": ""}
@@ -55,7 +55,7 @@ RECORDS: dict[str, dict[str, Any]] = {
 
 @pytest.fixture
 def site(database: Database, now: datetime) -> Database:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     return database
 
 
@@ -142,7 +142,7 @@ def test_an_invalid_record_is_refused(site: Database, now: datetime, fields: dic
 
 def test_the_order_of_another_agent_is_not_taken_over(site: Database, now: datetime) -> None:
     site.write_now(lambda tx: recover(tx, now))
-    other = HostAgent("a2", batch_site.TEAM, "pve2")
+    other = HostAgent("a2", cluster_site.TEAM, "pve2")
     with pytest.raises(Forbidden):
         site.write_now(lambda tx: recover(tx, now, agent=other, agent_id="a2"))
     known = KnownOrders(orders={"lost-1": stamp(now)})
@@ -169,7 +169,7 @@ def test_a_window_that_is_played_again_sends_the_same_orders(
     def drain(tx: Tx, job: Job, at: datetime) -> None:
         node = job.machine.name
         result = replace(cluster.answer(node, job.order.request), claim="c")
-        order_service.end(tx, HostAgent(job.order.agent_id, batch_site.TEAM, node), job.order.id, result, at)
+        order_service.end(tx, HostAgent(job.order.agent_id, cluster_site.TEAM, node), job.order.id, result, at)
 
     def play(tx: Tx) -> None:
         fleet = copy.copy(night)
@@ -190,7 +190,7 @@ def test_a_window_that_is_played_again_sends_the_same_orders(
 def test_a_window_with_a_recovered_order_was_not_missed(night: ScheduledFleet, is_agent_first: bool) -> None:
     night.add()
     night.run(4 * 3600)
-    agent = HostAgent(night.jobs[0].order.agent_id, batch_site.TEAM, "pve1")
+    agent = HostAgent(night.jobs[0].order.agent_id, cluster_site.TEAM, "pve1")
     at = parse_stamp(night.runs()[0].start) + timedelta(days=1, minutes=90)
     night.now += timedelta(days=2)
     if not is_agent_first:

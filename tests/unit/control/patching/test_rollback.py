@@ -14,7 +14,7 @@ from nanny_ops.machine.trust.policy import Policy, report
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as, submit
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 ORDER = {"kind": "rollback", "agent_id": "a1", "vmid": 100, "snapshot": "nanny-1"}
 

@@ -21,7 +21,7 @@ from nanny_ops.machine.trust.policy import Policy, report
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.prune import PruneRequest
 from nanny_ops.protocol.rollback import RollbackRequest
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.fleet.snapshot_site import Site
 
 pytestmark = pytest.mark.safeguard

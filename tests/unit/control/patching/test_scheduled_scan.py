@@ -18,8 +18,8 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import scheduled_scan
 from nanny_ops.control.patching.store import scan_store
 from nanny_ops.protocol.operation import Status
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.cost import cost_of
 
 DAY = timedelta(days=1)
@@ -29,7 +29,7 @@ class Site:
     """The cluster of two nodes, whose agents are heard of every minute."""
 
     def __init__(self, database: Database, now: datetime) -> None:
-        batch_site.build(database, now)
+        cluster_site.build(database, now)
         self.database, self.now = database, now
 
     def tick(self) -> list[StoredOrder]:

@@ -23,7 +23,7 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, PatchOptions
 from nanny_ops.protocol.text import clock
 from tests.support.console_site import Reporter
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.fleet.snapshot_site import Site
 
 pytestmark = pytest.mark.safeguard

@@ -12,7 +12,7 @@ from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support import careful
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 pytestmark = pytest.mark.safeguard
 

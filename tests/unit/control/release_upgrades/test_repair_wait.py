@@ -19,7 +19,7 @@ from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.protocol.release_upgrade import REPAIRS
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.support.operator_client import sign_in_as
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.release_upgrades.site import FAILURE, WEB1, change, finish, place, report_wait, row
 
 FOUR_HOURS = {"wait_for_repair_seconds": 4 * 3600}

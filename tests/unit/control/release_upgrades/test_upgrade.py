@@ -21,7 +21,7 @@ from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.policies import with_own_scripts
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.release_upgrades.site import BLOCKED, WEB1, change, check, finish, place, row, scan
 
 

@@ -19,7 +19,7 @@ from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.team import MemberRequest
 from nanny_ops.protocol.user import UserChange
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.rollouts.site import CANARY, GUESTS, ONE_BY_ONE
 
 SECOND = replace(PERSON, id="user-2", email="second@example.com")

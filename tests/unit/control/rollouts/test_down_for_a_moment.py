@@ -12,7 +12,7 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import reading_wakeup
 from nanny_ops.control.rollouts.store import rollout_store
 from tests.fakes.simulated_fleet import SimulatedFleet, request
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.rollouts.site import CANARY
 
 UNDER_HA = {"body": {"ha_state": "started"}}

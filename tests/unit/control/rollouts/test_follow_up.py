@@ -13,7 +13,7 @@ from nanny_ops.protocol.patch_report import Interrupted, Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import Machine, SimulatedFleet
 from tests.support.overview import overview_of
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.rollouts.site import BROKEN, GUESTS, HEALTHY, ONE_BY_ONE, WATCHED, codes, watch_all
 from tests.unit.control.rollouts.stored_run import Orders, target
 

@@ -5,7 +5,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import retention_store, wakeup_store
 from nanny_ops.control.rollouts import view as rollout_view
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.rollouts.site import ONE_BY_ONE
 
 

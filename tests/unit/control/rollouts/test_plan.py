@@ -12,7 +12,7 @@ from nanny_ops.protocol.patch_report import NOT_SAVED, REPOSITORY_MISSING, Cauti
 from nanny_ops.protocol.rollout import RolloutPlan
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import SimulatedFleet, request
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.cost import cost_of
 
 

@@ -15,7 +15,7 @@ from nanny_ops.control.rollouts import removal_window
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import PackagedFleet
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 
 

@@ -14,7 +14,7 @@ from nanny_ops.control.rollouts import step
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.protocol.operation import Ack
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS
 from tests.unit.control.schedules.site import ScheduledFleet
 from tests.unit.control.sqlite_store import NOW

@@ -13,7 +13,7 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support import careful
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.patching.test_backup_storage import storage
 from tests.unit.control.rollouts.site import GUESTS
 

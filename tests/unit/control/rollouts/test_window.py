@@ -10,7 +10,7 @@ from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.rollouts.site import GUESTS, ONE_BY_ONE
 
 

@@ -7,7 +7,7 @@ import pytest
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.schedules.site import ScheduledFleet, schedule_request, window_request
 
 

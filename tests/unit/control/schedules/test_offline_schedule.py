@@ -16,7 +16,7 @@ from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.offline_schedule import OfflineStart
 from nanny_ops.protocol.patch import PatchRecord
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.schedules.site import HOUR, ScheduledFleet
 
 AGENT = HostAgent("pve1", TEAM, "pve1")

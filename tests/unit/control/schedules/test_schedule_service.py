@@ -8,7 +8,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.schedule import ScheduleRunRequest
 from nanny_ops.protocol.text.clock import EPOCH
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, schedule_request
 
 

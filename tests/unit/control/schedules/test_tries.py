@@ -23,7 +23,7 @@ from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import Job
 from tests.support import careful
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.schedules.site import HOUR
 
 FIXES = ["libssl", "libxml"]

@@ -15,7 +15,7 @@ from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import ValidationFailed
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.schedules.site import HOUR, ScheduledFleet, window_request
 from tests.unit.control.windows.test_ical_reader import calendar, vtimezone
 

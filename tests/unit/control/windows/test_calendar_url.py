@@ -19,7 +19,7 @@ from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import calendar_url, window_service
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.protocol.text.clock import EPOCH, micros
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.cluster_site import PERSON
 from tests.unit.control.migrations.site import upgrade_from
 from tests.unit.control.schedules.site import ScheduledFleet, window_request
 from tests.unit.control.windows.test_ical_reader import calendar

@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.schedules.site import ScheduledFleet, window_request
 
 

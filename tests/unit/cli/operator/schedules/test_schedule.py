@@ -20,7 +20,7 @@ from nanny_ops.control.fleet.store import inventory_store, proxmox_store, storag
 from tests.support.console_site import Reporter
 from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
-from tests.unit.control.batch_site import TEAM, guest
+from tests.unit.control.cluster_site import TEAM, guest
 from tests.unit.control.patching.test_backup_storage import storage
 
 Run = Callable[[str], Result]

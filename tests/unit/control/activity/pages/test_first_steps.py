@@ -9,7 +9,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.notifications import store as notification_store
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 
 def done(console: TestClient) -> list[str]:

@@ -15,7 +15,7 @@ from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.support import run_tasks
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as, submit
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 
 def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:

@@ -11,8 +11,8 @@ from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.text.clock import SECOND
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import TEAM
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ from tests.unit.control.batch_site import TEAM
 def test_guests_count_as_reported_only_with_a_live_agent(
     database: Database, now: datetime, agent: dict[str, Any], node: str, until: int, mute: bool
 ) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     at = now
     values = {name: at + value * SECOND if name == "last_seen" else value for name, value in agent.items()}
 

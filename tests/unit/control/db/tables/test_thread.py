@@ -3,8 +3,8 @@
 from nanny_ops.control.admin.store import team_content_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables import thread as thread_tables
-from tests.unit.control.batch_site import TEAM
 from tests.unit.control.chat.site import answer, place
+from tests.unit.control.cluster_site import TEAM
 
 
 def test_conversations_are_deleted_with_their_team(database: Database) -> None:

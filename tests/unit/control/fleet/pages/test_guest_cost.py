@@ -19,7 +19,7 @@ from nanny_ops.control.patching.store import package_store, patch_store
 from nanny_ops.control.patching.store.package_store import Package
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.exclusion import TAG
-from tests.unit.control.batch_site import PERSON, TEAM, build, guest
+from tests.unit.control.cluster_site import PERSON, TEAM, build, guest
 from tests.unit.control.cost import cost_of
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -10,8 +10,8 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Filter, Snapshot
 from nanny_ops.protocol.text.clock import from_micros
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import TEAM
 
 ROW = Snapshot(
     id="s1", team_id=TEAM, scope="c1", target="lxc:100", vmid=100, kind="snapshot", name="nanny-1", agent_id="a1",
@@ -20,7 +20,7 @@ ROW = Snapshot(
 
 
 def test_rows_are_found_by_team_name_and_expiry(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     strange = replace(ROW, id="s2", name="nanny-2", state="foreign")
     backup = replace(ROW, id="s3", name="x" * 512, kind="backup")
     for row in (ROW, strange, backup):

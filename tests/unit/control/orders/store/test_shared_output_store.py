@@ -16,7 +16,7 @@ from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.orders.store.piece_store import BATCH, PIECE
 from nanny_ops.control.orders.store.shared_output_store import SharedOutputs, outputs_within
 from nanny_ops.errors import Conflict, NotFound
-from tests.unit.control import batch_site
+from tests.unit.control import cluster_site
 from tests.unit.control.admin.test_retention import Attic
 from tests.unit.control.orders.store.test_output_store import receive
 
@@ -37,7 +37,7 @@ class Two:
 
 @pytest.fixture
 def planes(database: Database, tmp_path: Path, now: datetime) -> Two:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     one, two = (SharedOutputs(tmp_path / name, database.aside) for name in ("one", "two"))
     attic = Attic(database, two, now)
     Attic(database, one, now).add("op", 100)

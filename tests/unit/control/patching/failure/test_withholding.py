@@ -17,7 +17,7 @@ from nanny_ops.protocol.application import ImageDigest, ImagePlan
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_order import Hold
 from tests.support import careful
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.gate.site import Site
 
 pytestmark = pytest.mark.safeguard

@@ -16,7 +16,7 @@ from tests.support import run_tasks
 from tests.support.console_site import Reporter
 from tests.support.form_fields import press
 from tests.support.operator_client import sign_in_as, submit
-from tests.unit.control.batch_site import TEAM, guest
+from tests.unit.control.cluster_site import TEAM, guest
 
 
 def start_dry_run(console: TestClient, fleet: TestClient, *vmids: int) -> tuple[str, list[str]]:

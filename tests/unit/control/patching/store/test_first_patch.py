@@ -5,7 +5,7 @@ from datetime import datetime
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching.store.patch_store import has_patched_guest
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control.cluster_site import TEAM
 
 
 def test_has_patched_guest_ignores_dry_runs_and_hosts(database: Database, now: datetime) -> None:

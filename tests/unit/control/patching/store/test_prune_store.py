@@ -7,12 +7,12 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.protocol.text.clock import from_micros
-from tests.unit.control import batch_site
-from tests.unit.control.batch_site import TEAM
+from tests.unit.control import cluster_site
+from tests.unit.control.cluster_site import TEAM
 
 
 def test_open_prune_orders_are_found_by_guest(database: Database, now: datetime) -> None:
-    batch_site.build(database, now)
+    cluster_site.build(database, now)
     one = StoredOrder(
         "prune-1",
         TEAM,
