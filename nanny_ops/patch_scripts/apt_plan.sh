@@ -170,7 +170,7 @@ choose() {
         FILENAME == ARGV[3] || FILENAME == ARGV[4] { unwanted[$1] = 1; next }
         $2 == "" || $3 == "" || $2 == $3 || ($1 in unwanted) { next }
         only == "true" && !named(wanted) { next }
-        wanted_security == "true" && security($1, $3, $4) != "true" { next }
+        wanted_security == "true" && !may_be_fix(security($1, $3, $4), $4) { next }
         { print $1 "=" $3 }
     ' "$work/versions" "$work/only" "$work/unneeded" "$work/downgrades" "$work/possible" >"$work/chosen"
     sed 's/=.*//' "$work/chosen" >"$work/names"

@@ -84,14 +84,15 @@ report_left() {
         FILENAME == ARGV[8] { if ($3 != "") offered[$1] = $4; next }
         ($1 in planned) && ($5 != "pinned" || planned[$1] == "") { next }
         {
-            flag = security($1, $3, $5 != "pinned" && ($1 in offered) ? offered[$1] : $4)
+            from = $5 != "pinned" && ($1 in offered) ? offered[$1] : $4
+            flag = security($1, $3, from)
             if ($1 in held) why = "held"
             else if ($5 == "pinned") why = "pinned"
             else if ($1 in phased) why = "phased"
             else if (named(asking)) why = "conffile"
             else if (named(out)) why = "excluded"
             else if (only == "true" && !named(wanted)) why = "not_selected"
-            else if (security_only == "true" && flag != "true") why = flag == "" ? "security_unknown" : "not_security"
+            else if (security_only == "true" && !may_be_fix(flag, from)) why = flag == "" ? "security_unknown" : "not_security"
             else why = "kept_back"
             # One line for each package: the pinned version replaces the candidate only if it alone has a fix.
             if (!($1 in line)) order[++count] = $1

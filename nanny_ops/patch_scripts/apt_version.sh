@@ -68,12 +68,14 @@ every_phase=APT::Get::Always-Include-Phased-Updates=true
 # awk: whether a version is a security update: "true"; "false" if the distribution's security suite is configured and
 # has no fix up to that version; empty if unknown, as for a third-party repository or without a security suite. "from"
 # is the origin that apt prints, which is all there is for a new package. The first file must be $work/versions.
+# --security-only installs what may_be_fix() accepts: Proxmox marks no fixes, so each of its updates may be one.
 # shellcheck disable=SC2016 # these are awk's
 awk_security='FILENAME == ARGV[1] { rated[$1, $3] = $4; next }
 function security(name, version, from) {
     if (rated[name, version] == "true" || tolower(from) ~ /(^|, )debian-security:|[a-z0-9]-security( |,|$)/) return "true"
     return classified == "true" && from ~ /(^|, )(Debian|Ubuntu|Devuan|Raspbian)( Backports)?:/ ? "false" : rated[name, version]
 }
+function may_be_fix(flag, from) { return flag == "true" || from ~ /(^|, )Proxmox[^:,]*:/ }
 '
 security_known() {
     if [ -n "$(find "${own_lists:-$lists}" -maxdepth 1 -name '*Release' -exec grep -l -i -E '^(Suite|Codename|Label): .*-security' {} + 2>/dev/null)" ]; then

@@ -39,7 +39,7 @@ def guests(site: Site) -> dict[int, dict[str, Any]]:
 
 
 def kept(site: Site) -> dict[str, tuple[str, int | None]]:
-    """Return state and number of pending packages of the container and of its host, as ``upkeep list`` has them."""
+    """Return state and number of pending packages of the container and of its host, as ``updates list`` has them."""
     rows = site.rows("/api/upkeep")
     wanted = {"host", f"lxc:{site.post.vmid}"}
     return {row["target"]: (row["state"], row["pending"]) for row in rows if row["target"] in wanted}

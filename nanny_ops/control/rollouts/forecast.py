@@ -275,12 +275,13 @@ class Planner:
     def _packages(self, machine: Candidate) -> list[PlannedPackage]:
         policy, excluded = self._terms.policy, self._excluded(machine)
         closing = cve.closing(self._tx, policy.cves, machine.place) or () if policy.cves else None
+        # The unrated updates of a node are mostly those of Proxmox, which security_only installs too.
         found = [
             package
             for package in sorted(self._pending.get(machine.place.key, ()), key=lambda item: item.name)
             if self._is_wanted(package)
             and (closing is None or bare_name(package.name) in closing)
-            and (package.security or not policy.security_only)
+            and (package.security or not policy.security_only or (package.security is None and machine.guest is None))
             and not first_match(package.name, excluded)
         ]
         return self._old_enough(machine, found) if self._terms.min_age_hours and policy.mode == "apply" else found

@@ -157,3 +157,23 @@ def test_no_package_is_added_that_apts_own_upgrade_leaves_out(tmp_path: Path) ->
     installed = {"app": "Essential: yes", "old": ""}
     offered = {"app": "Essential: yes\nRecommends: old (>= 2) | extra\nConflicts: old", "old": "", "extra": ""}
     assert on_system(tmp_path, installed, offered, FULL + PLAN) == ["remove old", "upgrade app"]
+
+
+@pytest.mark.parametrize(
+    ("origin", "is_chosen"),
+    [
+        ("Debian-Security:12/stable-security", True),
+        ("Proxmox:12/stable", True),
+        ("Proxmox Debian Repository:stable", True),
+        ("Proxmox VE Enterprise Debian Repository:stable", True),
+        ("Debian:12.5/stable", False),
+        ("Tools for Proxmox:stable", False),
+    ],
+)
+def test_security_only_includes_the_updates_of_proxmox(tmp_path: Path, origin: str, is_chosen: bool) -> None:
+    text = f"""
+    security_only=true has_security=true
+    touch all unneeded; printf 'app\\t1\\t2\\t%s\\n' '{origin}' >possible
+    choose; cat chosen
+    """
+    assert on_system(tmp_path, {"app": ""}, {"app": ""}, text) == (["app=2"] if is_chosen else [])

@@ -1,4 +1,4 @@
-"""``nanny-ops exception``: where an exception counts is said by one option, and told in one word."""
+"""``nanny-ops hold``: where a hold counts is said by one option, and told in one word."""
 
 from dataclasses import replace
 

@@ -143,7 +143,8 @@ def test_a_run_that_can_start_nothing_fails_unless_the_admin_has_excluded_its_gu
     done = run("run weekly --watch")
     assert (done.exit_code, "It is stopped" in str(done.exception)) == (1, True)
     database.write_now(lambda tx: tx.connection.execute(update(guests).values(status="running")))
-    fleet.put("/api/proxmox/guests/110/exclusion", json={}).raise_for_status()
+    [wiki] = [row for row in fleet.get("/api/proxmox/guests").json()["items"] if row["name"] == "wiki"]
+    fleet.put(f"/api/proxmox/guests/{wiki['id']}/exclusion", json={}).raise_for_status()
     done = run("run weekly --watch")
     assert (done.exit_code, "started nothing" in done.stdout) == (0, True), done.exception
 
