@@ -12,9 +12,7 @@ Line = Literal["updates", "after a failure"]
 class Option:
     """The declaration of an option; all but ``help`` is only for a flag that is off by default."""
 
-    #: If a careful schedule has it: what the preview of a schedule that lacks it calls it.
-    careful: str = ""
-    #: The flag without which it has no effect, and is therefore neither named nor missed.
+    #: The flag without which it has no effect, and is therefore not named.
     only_with: str = ""
     #: The line of a schedule's description that names it, and its words there. Otherwise it gets a line of its own.
     words: tuple[Line, str] | None = None

@@ -99,7 +99,6 @@ class PatchOptions:
     replace_packages: Annotated[
         bool,
         Option(
-            careful="updates that replace a package",
             words=("updates", "renamed packages are replaced"),
             help="Allow updates that replace packages, if there is a snapshot or backup.",
         ),
@@ -121,7 +120,6 @@ class PatchOptions:
     undo_losses: Annotated[
         bool,
         Option(
-            careful="the rollback for a failed web page or port",
             words=("after a failure", "a failed web page or port causes a rollback"),
             help="Also roll back after a partial failure, such as a web page that returns 404.",
         ),
@@ -134,7 +132,6 @@ class PatchOptions:
     auto_downgrade: Annotated[
         bool,
         Option(
-            careful="the downgrade where no rollback is possible",
             only_with="save_packages",
             words=("after a failure", "without a snapshot, the suspected update is downgraded"),
             help="Downgrade the suspected update if no rollback is possible.",
@@ -161,7 +158,6 @@ class PatchOptions:
     portainer_stacks: Annotated[
         bool,
         Option(
-            careful="updates of Portainer's stacks",
             only_with="update_images",
             words=("updates", "Portainer's stacks are updated"),
             help="With --images, also update Portainer's stacks.",
