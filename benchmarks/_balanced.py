@@ -19,6 +19,7 @@ from sqlalchemy import insert, text
 
 from benchmarks._crowd import KNOWN_ORDERS, known_order
 from benchmarks._plane import BIN, EMAIL, END, free_port
+from nanny_ops import __version__
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -98,7 +99,7 @@ def _without_tls(home: Path) -> Path:
 
 def _fill(tx: Tx, ids: Sequence[str], at: datetime) -> None:
     """Write agents whose last checks are spread over a day, so that the next ones fall due at their usual rate."""
-    facts = "debian", "debian", "0.1.0", "", "6.8.12-4-pve", "linux"
+    facts = "debian", "debian", __version__, "", "6.8.12-4-pve", "linux"
     since, day = at - timedelta(days=KNOWN_ORDERS + 1), timedelta(days=0.9)
     fleet = [Agent(key, DEFAULT, f"pve{number}", *facts, [], "active", since) for number, key in enumerate(ids)]
     tx.connection.execute(insert(agents), [vars(agent) for agent in fleet])

@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import TypeAdapter
 from sqlalchemy import Table, insert
 
+from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.accounts.store import audit_store, team_store
 from nanny_ops.control.agents.store import agent_store
@@ -83,7 +84,7 @@ def _agent(cluster: int, node: int, heard: datetime) -> Agent:
     name = f"c{cluster}n{node}"
     created = heard - timedelta(days=90)
     return Agent(
-        f"agent-{name}", TEAM, name, "proxmox", "debian", "0.1.0", f"192.0.2.{node + 1}", "6.8.12-4-pve",
+        f"agent-{name}", TEAM, name, "proxmox", "debian", __version__, f"192.0.2.{node + 1}", "6.8.12-4-pve",
         "linux", [f"192.0.2.{node + 1}"], "active", created, last_seen=heard,
     )  # fmt: skip
 

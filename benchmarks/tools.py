@@ -17,6 +17,7 @@ import msgspec
 from sqlalchemy import update
 
 from benchmarks._figures import Figure, show
+from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
 from nanny_ops.control.agents.store import agent_store
@@ -97,7 +98,7 @@ def fill(tx: Tx, at: datetime) -> None:
             name,
             "debian",
             "debian",
-            "0.1.0",
+            __version__,
             "",
             "",
             "linux",

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 from sqlalchemy import update
 
+from nanny_ops import __version__
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT as TEAM
@@ -165,7 +166,7 @@ class Site:
             node,
             "debian",
             "debian",
-            "0.1.0",
+            __version__,
             "",
             "6.8.12",
             "linux",

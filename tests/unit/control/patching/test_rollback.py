@@ -87,7 +87,7 @@ def test_the_agent_is_told_to_start_the_guest(fleet: TestClient, preview: str) -
 @pytest.mark.safeguard
 def test_an_older_agent_is_named(fleet: TestClient, preview: str) -> None:
     change(fleet, lambda tx: agent_store.change(tx, "a1", version="0.9.0"))
-    assert "on the node. Alternatively, roll the guest back in Proxmox VE" in refusal(fleet, preview)
+    assert "is outdated" in refusal(fleet, preview)
 
 
 @pytest.mark.parametrize(("kind", "warnings"), [("zfspool", 1), ("lvmthin", 0), ("lvm", 1)])

@@ -90,7 +90,8 @@ def test_a_postponed_expiry_counts_only_where_a_prune_can_follow(fleet: TestClie
     finish(fleet, place(fleet, snapshot_max_age_hours=96), "nanny-1")
     change(fleet, "nanny-1", made_at=now, expires_at=now + timedelta(days=10))
     assert limits(fleet) == (ANY_COUNT, 240)
-    write(fleet, lambda tx: agent_store.change(tx, "a1", version="0.9.0"))
+    policy = PolicyReport(file="policy.toml", operations=["patch"])
+    write(fleet, lambda tx: policies.ingest(tx, HostAgent("a1", TEAM, "pve1"), policy, now))
     assert limits(fleet) == (ANY_COUNT, 96)
 
 
