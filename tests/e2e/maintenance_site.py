@@ -19,6 +19,7 @@ from nanny_ops.lab.pve.state.cluster import Ceph
 from tests.e2e.agent_process import keepers
 from tests.e2e.site import Post, Site
 from tests.fakes.policies import OWN_SCRIPTS
+from tests.support.bare import bare
 
 SCRIPT = '#!/bin/sh\n# nanny-ops: dry-run\nexec lab-upgrade "$@"\n'
 POLICY = f'operations = ["patch", "reboot", "drain"]\nscripts = ["{hashlib.sha256(SCRIPT.encode()).hexdigest()}"]\n'
@@ -77,7 +78,7 @@ class MaintenanceSite(Site):
         """Start a maintenance of all nodes that have an agent."""
         policy = {"mode": "apply", "script_id": self.upload(SCRIPT)}
         body = {"nodes": [node.name for node in self.nodes], "policy": policy, "restart_containers": True}
-        answer = self.operator.post("/api/maintenances", json=body)
+        answer = self.operator.post("/api/maintenances", json=bare(body))
         assert answer.status_code == 201, answer.text
         return str(answer.json()["id"])
 

@@ -20,6 +20,7 @@ from nanny_ops.protocol.operation import ENDED
 from tests.e2e.agent_process import AgentProcess
 from tests.e2e.cutting_proxy import CuttingProxy
 from tests.integration.control.conftest import make_server, sign_in
+from tests.support.bare import bare
 from tests.support.next_version import next_version
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
@@ -143,12 +144,12 @@ class Site:
         return str(answer.json()["id"])
 
     def order(self, post: Post | None = None, *, mode: str = "apply", **fields: Any) -> dict[str, Any]:
-        """Order a patch in the container of an agent's node and return the operation; ``vmid`` names another."""
+        """Order a patch with only the named safeguards in the container of an agent's node; ``vmid`` names another."""
         chosen = post or self.post
         body = {"agent_id": chosen.agent.id, "mode": mode, "vmid": str(chosen.vmid), **fields}
         if chosen.vmid in self.renewed:
             body.setdefault("include_held", ["nanny-demo-*"])
-        answer = self.operator.post("/api/patches", json=body)
+        answer = self.operator.post("/api/patches", json=bare(body))
         assert answer.status_code == 201, answer.text
         operation: dict[str, Any] = answer.json()
         return operation

@@ -23,6 +23,7 @@ from nanny_ops.protocol.text.clock import now, stamp
 from tests.e2e.agent_process import AgentProcess
 from tests.integration.control.conftest import ANSWER, PASSWORD, Server, email, make_server
 from tests.support import nginx, served_app
+from tests.support.bare import bare
 from tests.support.ports import free_port
 from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
@@ -117,7 +118,7 @@ def test_a_rollout_goes_on_while_either_plane_is_killed(site: Balanced, lab: Lab
     vmids, agents = list(site.logs), {agent.id for agent in site.agents}
     until(lambda: {row["agent_id"] for row in site.rows("/api/proxmox/guests")} >= agents, "each agent has reported")
     script = site.admin.post("/api/scripts", json={"name": "balanced", "content": SCRIPT}).json()["id"]
-    terms = {"select": {"vmids": vmids}, "policy": {"mode": "apply", "script_id": script}}
+    terms = bare({"select": {"vmids": vmids}, "policy": {"mode": "apply", "script_id": script}})
     schedule(site, "first", terms | {"rings": [{"names": [lab.cluster.guests[vmids[0]].name], "bake_seconds": 0}]})
 
     for number, (vmid, plane) in enumerate(zip(vmids, site.planes, strict=True), 1):

@@ -11,6 +11,7 @@ import pytest
 from nanny_ops.machine.run import run
 from tests.e2e.site import Site
 from tests.integration.control.conftest import sign_in
+from tests.support.bare import bare
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
 
@@ -59,7 +60,7 @@ def test_a_rollout_whose_control_plane_is_rolled_back_repeats_no_step(site: Site
     }
 
     def planned() -> int:
-        rings = site.operator.post("/api/rollouts/plan", json=request).json().get("rings", ())
+        rings = site.operator.post("/api/rollouts/plan", json=bare(request)).json().get("rings", ())
         return sum(len(ring["targets"]) for ring in rings)
 
     until(lambda: planned() == 2, "the inventory", pause=1)

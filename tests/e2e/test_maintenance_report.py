@@ -9,6 +9,7 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from tests.e2e.maintenance_site import SCRIPT, MaintenanceSite, add_ha_and_ceph, guests_of
 from tests.e2e.site import Post
+from tests.support.bare import bare
 from tests.support.containers import need_real_containers
 from tests.support.waiting import until
 
@@ -39,6 +40,6 @@ def test_moved_guests_are_shown_on_their_new_nodes_at_once(tmp_path: Path) -> No
         until(is_shown, "the guests are shown")
         checked, policy = list[str](), {"mode": "apply", "script_id": site.upload(SCRIPT)}
         body = {"nodes": ["pve1"], "policy": policy, "restart_containers": True, "reboot": "never"}
-        ended = site.drive(site.operator.post("/api/maintenances", json=body).json()["id"], at_step)
+        ended = site.drive(site.operator.post("/api/maintenances", json=bare(body)).json()["id"], at_step)
         assert (ended["outcome"], checked) == ("ok", ["patch"]), ended["reason"]
         until(is_shown, "the guests are shown at home")

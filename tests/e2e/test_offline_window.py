@@ -44,7 +44,9 @@ def test_the_window_opens_without_the_control_plane(lab: Lab, tmp_path: Path) ->
         agent.start()
         until(lambda: site.rows("/api/patches", mode="apply"), "the report")
         [order] = site.rows("/api/patches", mode="apply")
-        assert site.wait_for(order)["status"] == "completed", site.logs()
+        ended = site.wait_for(order)
+        assert ended["status"] == "completed", site.logs()
+        assert (ended["protect"], [probe["kind"] for probe in ended["probes"]]) == ("prefer-snapshot", ["services"])
         assert [run["result"] for run in site.rows("/api/schedules/web/runs")] == ["1 nothing_to_do"]
         assert (runs.read_text(), site.rows("/api/rollouts")) == ("ran\n", [])
     finally:

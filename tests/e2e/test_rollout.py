@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from tests.e2e.site import Site
+from tests.support.bare import bare
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
@@ -46,7 +47,7 @@ def start(site: Site) -> dict[str, Any]:
         lambda: len(site.operator.post("/api/rollouts/plan", json=request).json().get("rings", ())) == 2,
         "the inventory",
     )
-    return site.operator.post("/api/rollouts", json=request).raise_for_status().json()
+    return site.operator.post("/api/rollouts", json=bare(request)).raise_for_status().json()
 
 
 def test_rollout_runs_each_step_once_despite_kills_at_every_transition(site: Site) -> None:

@@ -4,6 +4,7 @@ import pytest
 
 from nanny_ops.lab.images.deb import Deb
 from tests.e2e.site import Site
+from tests.support.bare import bare
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
@@ -23,7 +24,7 @@ def test_later_ring_installs_the_versions_that_the_canary_tested(site: Site) -> 
     rings = [{"names": [site.lab.cluster.guests[canary].name]}]
     body = {"policy": {"mode": "apply"}, "select": {"vmids": [canary, later]}, "rings": rings, "versions": "tested"}
     site.await_reports()
-    address = f"/api/rollouts/{site.operator.post('/api/rollouts', json=body).json()['id']}"
+    address = f"/api/rollouts/{site.operator.post('/api/rollouts', json=bare(body)).json()['id']}"
     until(lambda: site.operator.get(address).json()["state"] in ("completed", "halted"), "the rollout ends")
 
     assert site.operator.get(address).json()["outcome"] == "ok"

@@ -17,6 +17,7 @@ from nanny_ops.lab.systemd_machine import SystemdMachine
 from release.source import version_of
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.conftest import need_machines
+from tests.support.bare import bare
 from tests.support.built import built_package
 from tests.support.machines.file_tree import differences, of_system
 from tests.support.machines.tls_proxy import TlsProxy
@@ -190,7 +191,7 @@ def order(node: Node, script: str) -> str:
     added = node.admin.post("/api/scripts", json={"name": f"test-{secrets.token_hex(4)}", "content": script})
     assert added.status_code == 201, added.text
     asked = {"agent_id": node.identity(), "mode": "apply", "script_id": added.json()["id"]}
-    ordered = node.operator.post("/api/patches", json=asked)
+    ordered = node.operator.post("/api/patches", json=bare(asked))
     assert ordered.status_code == 201, ordered.text
     return str(ordered.json()["id"])
 

@@ -13,6 +13,7 @@ from nanny_ops.lab.images.deb import Deb
 from nanny_ops.protocol.operation import ENDED
 from tests.integration.control.conftest import Server, sign_in
 from tests.machines.agent_node import PYTHON, VMID, AgentNode
+from tests.support.bare import bare
 from tests.support.machines.tls_proxy import TlsProxy
 
 pytestmark = pytest.mark.machine
@@ -82,7 +83,7 @@ class Site:
 
     def order(self, **fields: Any) -> str:
         """Order a patch of the host, unless ``vmid`` names another target, and return the operation's id."""
-        answer = self.operator.post("/api/patches", json={"agent_id": self.agent_id, "mode": "apply", **fields})
+        answer = self.operator.post("/api/patches", json=bare({"agent_id": self.agent_id, "mode": "apply", **fields}))
         assert answer.status_code == 201, answer.text
         return str(answer.json()["id"])
 

@@ -16,6 +16,7 @@ from nanny_ops.protocol.text.clock import now, stamp
 from tests.e2e.agent_process import AgentProcess
 from tests.e2e.recovery.plane_machine import PlaneMachine
 from tests.fakes.receiver import serve_hook
+from tests.support.bare import bare
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.lxc
@@ -67,7 +68,7 @@ def test_the_backup_alone_brings_back_agent_webhook_and_root_and_repeats_no_nigh
         policy = {"mode": "apply", "script_id": post(admin, "scripts", name="count", content=SCRIPT)["id"]}
         agent.stop()  # so that the backup has no result, however slow this machine is
         post(admin, "windows", name="night", at=stamp(now() + timedelta(seconds=SOON)), duration_seconds=3600)
-        post(admin, "schedules", name="night", window="night", select={"vmids": [vmid]}, policy=policy)
+        post(admin, "schedules", name="night", window="night", **bare({"select": {"vmids": [vmid]}, "policy": policy}))
         old.server.stop()
         backup = shutil.copy(old.back_up(), tmp_path)
         old.start()

@@ -9,6 +9,7 @@ from typing import Any
 import httpx
 
 from tests.integration.control.conftest import ANSWER, Agent, Server
+from tests.support.bare import bare
 
 CHANNELS = ["investigations", "patch_operations"]
 
@@ -135,7 +136,7 @@ def listening(server: Server, agent: Agent, **options: Any) -> Listener:
 
 def order(operator: httpx.Client, agent: Agent, **fields: Any) -> dict[str, Any]:
     """Place a patch order and return it."""
-    answer = operator.post("/api/patches", json={"agent_id": agent.id, "mode": "dry-run", **fields})
+    answer = operator.post("/api/patches", json=bare({"agent_id": agent.id, "mode": "dry-run", **fields}))
     assert answer.status_code == 201, answer.text
     placed: dict[str, Any] = answer.json()
     return placed

@@ -31,6 +31,7 @@ from tests.fakes.virtual_time import VirtualClock
 from tests.integration.faults.plane import Plane
 from tests.integration.faults.post import Post
 from tests.integration.faults.wire import Network, client_of
+from tests.support.bare import bare
 
 PERSON = "operator@example.com"
 #: Seconds after which what is not at its end is stuck: an order's expiry, its longest run, and the grace for a report.
@@ -68,7 +69,7 @@ class Scene:
 
     async def order(self, **fields: Any) -> str:
         """Place an order as a person's client does, again with the same key until it is answered; return its id."""
-        body = {"agent_id": self.agent, "mode": "apply", "timeout_seconds": 600, **fields}
+        body = bare({"agent_id": self.agent, "mode": "apply", "timeout_seconds": 600, **fields})
         key = f"order-{len(self.orders)}"
         while True:
             try:

@@ -41,6 +41,7 @@ from tests.fakes.virtual_time import VirtualLoop, play
 from tests.integration.faults.cluster import CLONE, NAMES, Member, Site, enrol
 from tests.integration.faults.schedules import after
 from tests.integration.faults.wire import Trouble
+from tests.support.bare import bare
 from tests.support.memory_disk import in_memory
 
 EXAMPLES = int(os.environ.get("MODEL_EXAMPLES", "0"))
@@ -91,7 +92,7 @@ class OperationMachine(RuleBasedStateMachine):
     def order(self, name: str, guest: str, timeout: int, seconds: float) -> None:
         """Place an order, and wait."""
         body = {"agent_id": self.site.agents[name], "mode": "apply", "vmid": guest, "timeout_seconds": timeout}
-        answer = self.do(self.site.ask("/api/patches", body))
+        answer = self.do(self.site.ask("/api/patches", bare(body)))
         assert answer is None or answer.status_code in {201, 503}, answer.text
         self.wait(seconds)
 

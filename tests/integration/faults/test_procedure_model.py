@@ -52,6 +52,7 @@ from tests.integration.faults.procedure_machine import ProcedureMachine
 from tests.integration.faults.scene import Cast, Scene, enrol
 from tests.integration.faults.schedules import after
 from tests.integration.faults.wire import FAIR, Network, Trouble
+from tests.support.bare import BARE
 from tests.support.memory_disk import in_memory
 from tests.support.tiers import seeds
 
@@ -204,6 +205,7 @@ class ProcedureModel(RuleBasedStateMachine):
         """Return what a person orders."""
         hooks = [{"stage": stage, "script_id": script, "on_failure": policy} for stage, policy in case.hooks]
         return {
+            **BARE,
             "vmid": str(vmid),
             "mode": "dry-run" if case.dry else "apply",
             "timeout_seconds": 20,
