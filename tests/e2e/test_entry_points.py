@@ -105,7 +105,7 @@ def cron(site: Site) -> None:
     assert cli(site, "patch --all --yes --quiet")[0] == 1
 
 
-@way("control/schedules/work.py")
+@way()
 def schedule_command(site: Site) -> None:
     assert cli(site, "schedule add weekly sat 02:00")[0] == 0
     assert cli(site, "schedule run weekly --watch")[0] == 1
