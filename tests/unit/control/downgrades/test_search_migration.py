@@ -67,7 +67,7 @@ def test_a_step_that_ends_after_the_upgrade_is_undone(
         upgrade(node)
     count = len(node.records)
     assert (show(node, key)["outcome"], node.has) == ("unknown", ALL_NEW)
-    assert [bool(one["downgrade"]) for one in node.records[count:]] == [True, False]
+    assert [bool(one["downgrade"]["restore"]) for one in node.records[count:]] == [False, True]
 
 
 @pytest.mark.parametrize("change", [{}, {"search": None, "waiting": 7}], ids=["current", "odd"])
