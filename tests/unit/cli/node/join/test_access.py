@@ -81,7 +81,7 @@ def test_a_join_with_rehearsals_allows_destroying_only_the_guests_of_one_pool(
     assert "pve1 needs no change" in said
     assert "stays as it is" not in said
     assert policy.load(str(file)).rehearsals is True
-    assert "The policy is not strict" in said
+    assert "The policy is not strict" not in said
     lab.cluster.pools["nanny-rehearsal"].vmids = {900_001}
     worker = Caller(lab.access, WORKER, lab.cluster.pool_of())
     assert worker.may("/vms/101", "VM.Clone")
