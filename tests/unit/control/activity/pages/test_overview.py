@@ -102,6 +102,7 @@ def test_overview_warns_of_an_unprotected_patch(console: TestClient, fleet: Test
     assert "no API token for jobs" in fleet.post("/api/rollouts/plan", json=body).text
     rollout, (task,) = run_tasks.start(fleet, body)
     key = task["id"]
+    fleet.post(f"/api/operations/{key}/ack", json={"state": "running"}).raise_for_status()
     Reporter(fleet).finish(key, "curl", report={"protection": {"why_not": "No token."}})
     assert fleet.get(f"/api/patches/{key}").json()["reason"] == "Patched without a snapshot or backup: No token."
     run_tasks.advance(fleet)
