@@ -444,12 +444,13 @@ def _label(targets: list[Target], ended: RolloutTarget) -> str:
 
 
 def _code(ended: RolloutTarget, order: PatchOperation | None) -> int:
-    if ended.is_left_broken:
+    has_installed = ended.state == "succeeded" and order is not None and order.mode == "apply"
+    if ended.is_left_broken or (has_installed and ended.needs_repair):
         return patch_wait.DAMAGED
     if ended.state == "succeeded":
         search = ended.verdict and ended.verdict.search
-        if search and (search.rollbacks or search.held):  # it works, but an update has broken it
-            return patch_wait.ROLLED_BACK if search.rollbacks else patch_wait.PARTIAL
+        if search and search.rollbacks:  # it works, but has lost the changes since its snapshot
+            return patch_wait.ROLLED_BACK
         return patch_wait.PARTIAL if order is not None and patch_wait.has_failed_updates(order) else exit_codes.DONE
     if ended.outcome is None or ended.outcome in GOOD:  # it was skipped, or stopped between two steps
         return patch_wait.NOT_STARTED if order is None else patch_wait.UNKNOWN

@@ -108,8 +108,8 @@ def test_a_quiet_patch_of_a_named_guest_is_silent_if_it_succeeds(sim: TroubledFl
 def test_a_quiet_patch_fails_for_a_named_guest_that_an_earlier_patch_broke(sim: TroubledFleet) -> None:
     sim.leave("shop", "needs_repair")
     done = run("patch shop --yes --quiet")
-    assert done.exit_code != 0
-    assert done.output
+    assert done.exit_code == 18
+    assert "shop still needs repair" in done.output
 
 
 def test_a_watched_schedule_names_a_broken_guest(sim: TroubledFleet, fleet: TestClient) -> None:

@@ -53,7 +53,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
 
 
 def test_patch_and_status_tell_a_broken_guest_from_a_repaired_one(sim: SimulatedFleet) -> None:
-    assert "shop still needs repair" in said("patch shop --yes")
+    assert "shop still needs repair" in said("patch shop --yes", 18)
     assert "shop: needs repair" in said("status")
     sim.machines["shop"].reported = {"abilities": {"cart": ["ok"]}}
     assert "shop no longer needs repair" in said("patch shop --yes")
