@@ -24,7 +24,7 @@ Enrol = Callable[..., Agent]
 
 def run_quietly(server: Server, operator: httpx.Client, targets: str, ends: list[tuple[Agent, str]]) -> tuple[int, str]:
     """Patch targets whose agents report these outcomes."""
-    line = f"{Path(sys.executable).parent}/nanny-ops patch {targets} --probe none --yes --quiet"
+    line = f"{Path(sys.executable).parent}/nanny-ops patch {targets} --probe none --after-failure wait --yes --quiet"
     token = operator.headers["Authorization"].removeprefix("Bearer ")
     env = {"PATH": os.defpath, "NANNY_URL": server.url, "NANNY_TOKEN": token}
 

@@ -238,11 +238,11 @@ def _patch(client: Client, targets: list[Target], request: dict[str, Any], manne
 def _patch_unattended(client: Client, _targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
     """Patch as a schedule does, print the report, and return the exit code."""
     plan = client.plan_rollout(request)
-    lines = [] if manner.quiet else [*plan_words.brief(plan), *plan_words.planned_snapshots(plan)]
-    warnings = [] if manner.quiet else plan_words.unsaid(plan.warnings(brief=True), lines)
-    print_lines(lines, err=True)
-    # Also if quiet: a misspelt tag leaves guests unpatched, and no report names them.
-    warn(*(text for text in plan.unmatched if not any(text in other for other in warnings)), *warnings)
+    warn(*plan.unmatched)  # also if quiet: a misspelt tag leaves guests unpatched, and no report names them
+    if not manner.quiet:
+        lines = [*plan_words.brief(plan), *plan_words.planned_snapshots(plan)]
+        print_lines(lines, err=True)
+        warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
     _confirm("Patch now?", yes=manner.yes)
     rollout = _start(client, request, manner)
     if rollout is None:

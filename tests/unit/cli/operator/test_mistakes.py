@@ -211,7 +211,7 @@ def test_an_unused_backup_storage_is_named_once(run: Run, command: str) -> None:
     assert run(f"{command} --yes --no-wait --protect none --backup-storage nas").stderr.count("has no effect") == 1
 
 
-@pytest.mark.parametrize("command", ["patch web1", "patch --tag web"])
+@pytest.mark.parametrize("command", ["patch web1", "patch --guest web1"])
 def test_a_misspelt_package_is_named(run: Run, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(package_store, "names", lambda _tx, _team: ["openssl", "linux-image-amd64"])
     said = run(f"{command} --yes --no-wait --exclude opensl,linux-image,openssl,unheard-of").stderr

@@ -14,7 +14,7 @@ from typer.testing import CliRunner
 from nanny_ops.cli.operator.fleet import image, updates
 from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.notifications import report
-from nanny_ops.cli.operator.patching import hold, order, patch_now
+from nanny_ops.cli.operator.patching import hold, order, patch_now, patch_wait
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
 from nanny_ops.control.accounts import users
@@ -64,7 +64,9 @@ def check(site: Site) -> None:
 
 def run(line: str) -> str:
     done = CliRunner().invoke(app, shlex.split(line, comments=True)[1:], prog_name="nanny-ops")
-    assert done.exit_code == 0, (line, done.output, done.exception)
+    # The results of this site have no health check, so a patch that installs something needs attention.
+    code = patch_wait.WARNED if "Something needs attention; see" in done.stderr else 0
+    assert done.exit_code == code, (line, done.output, done.exception)
     return done.output
 
 

@@ -182,7 +182,7 @@ def test_a_rollback_for_an_application_blames_none_of_its_packages(
     site.bad = "1.1"
     check(site)
     site.ask()
-    failed = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"])
+    failed = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--after-failure", "wait", "--yes"])
     assert "Cause:      the application notes 1.1 (possible" in failed.stdout
     (proposal,) = fleet.get("/api/package-exceptions/proposals").json()["items"]
     assert proposal["command"].startswith("nanny-ops hold add app:notes --guest 110")
