@@ -162,7 +162,7 @@ def test_a_release_that_was_set_up_by_hand_is_upgraded(version: str, new: Path, 
         printed = upgrade(plane, plane)
         assert data_of(plane, node) == before
         assert version in node("nanny-agent --version")
-        plane(f"nanny-ops patch {SECOND} --dry-run")  # the released agent still works
+        assert "is outdated" in plane(f"nanny-ops patch {SECOND} --dry-run 2>&1 || true")
 
         node(re.findall(r"(?m)^curl .*", printed)[-1] + " --yes")
         after = data_of(plane, node)

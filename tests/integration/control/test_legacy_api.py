@@ -517,7 +517,7 @@ def test_reboot_is_sent_acknowledged_and_completed_by_uptime(old: OldAgent, oper
 def test_a_reboot_that_fails_says_why(
     old: OldAgent, operator: httpx.Client, viewer: httpx.Client, enrol: Callable[..., Agent]
 ) -> None:
-    new = enrol()
+    new = enrol(version="0.9.0")
     assert reboot(viewer, old).status_code == 403
     refused = operator.post("/api/reboots", json={"agent_id": new.id})
     assert (refused.status_code, refused.json()["error"]["code"]) == (409, "CONFLICT")
