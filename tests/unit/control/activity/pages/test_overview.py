@@ -13,6 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.support import run_tasks
+from tests.support.bare import bare
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as, submit
 from tests.unit.control.cluster_site import TEAM
@@ -84,7 +85,7 @@ def test_overview_warns_of_a_schedule_that_the_node_policy_now_forbids(
 ) -> None:
     report_policy(fleet, now, operations=["patch", "reboot"])
     fleet.post("/api/windows", json={"name": "night", "cron": "0 3 * * *", "duration_seconds": 3600})
-    body = {"name": "web", "window": "night", "select": {"vmids": [100]}, "policy": {"mode": "apply"}}
+    body = bare({"name": "web", "window": "night", "select": {"vmids": [100]}, "policy": {"mode": "apply"}})
     assert fleet.post("/api/schedules", json=body | {"reboot": "if-required"}).json()["warnings"] == []
     report_policy(fleet, now, operations=["patch"], warning="The policy file is empty.")
     page = console.get("/console").text

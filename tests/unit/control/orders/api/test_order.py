@@ -70,7 +70,7 @@ def test_a_wrong_field_is_named_as_it_was_sent(fleet: TestClient, wrong: dict[st
 
 def test_a_kind_that_is_placed_elsewhere_is_refused_with_its_route(fleet: TestClient) -> None:
     routes = {route.path for router in ROUTERS for route in router.routes if isinstance(route, APIRoute)}
-    assert set(PLACEABLE) == set(order.PLACEABLE)
+    assert set(PLACEABLE) == {*order.PLACEABLE, "patch"}
     for kind in set(get_args(AnyKind)) - set(PLACEABLE):
         answer = fleet.post("/api/orders", json={"kind": kind, "agent_id": "a1"})
         named = set(re.findall(r"/api/[\w/-]+", answer.json()["error"]["message"]))

@@ -38,10 +38,10 @@ def test_a_patch_by_hand_and_its_order_name_the_guest_that_an_earlier_patch_brok
 
 
 def test_a_rollout_names_a_broken_guest_unless_that_broke_after_its_end(fleet: TestClient, sim: TroubledFleet) -> None:
-    earlier = fleet.post("/api/rollouts", json={"policy": APPLY, "all": True}).headers["Location"]
+    earlier = fleet.post("/api/rollouts", json=bare({"policy": APPLY, "all": True})).headers["Location"]
     sim.run(200)
     sim.leave("shop", "needs_repair")
-    later = fleet.post("/api/rollouts", json={"policy": APPLY, "all": True}).headers["Location"]
+    later = fleet.post("/api/rollouts", json=bare({"policy": APPLY, "all": True})).headers["Location"]
     sim.run(400)
     rollout = fleet.get(later).json()
     assert rollout["outcome"] == "ok"
