@@ -28,8 +28,8 @@ NOT_OFFERED = {
     # A play has its own ways to start a guest, to run steps around the task, to pause and to give up.
     # No person is there whose repair it could wait for.
     "place release upgrade": {"start_stopped", "hooks", "bake_seconds", "expires_at", "wait_for_repair_seconds"},
-    "start rollout": {"by_hand", "accept_loss"},  # no person watches a play, or judges a loss
-    "plan rollout": {"by_hand", "accept_loss"},
+    "start rollout": {"by_hand", "accept_loss", "as_shown"},  # no person watches a play, or reviews its dry run
+    "plan rollout": {"by_hand", "accept_loss", "as_shown"},
     "place downgrade": {"ask"},  # no person answers the questions of a search in a play
     "plan downgrade": {"ask"},
     "place order": {"expires_at"},

@@ -41,6 +41,7 @@ AGENT_FIELDS = {
     "pinned_holds": {},
     "unreadable": None,
     "appliance": "",
+    "guest_lock": "",
     "pending_changes": [],
     "applied_changes": [],
     "served_storages": [],
