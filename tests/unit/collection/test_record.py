@@ -28,7 +28,7 @@ def fields(text: str) -> list[tuple[str, str]]:
 def printed(sim: SimulatedFleet) -> str:
     """Return what the command line prints for a patch of the guest shop that is rolled back."""
     vars(sim.machines["shop"]).update(ROLLED_BACK)
-    return str(run("patch shop --yes").stdout)
+    return str(run("patch shop --yes --after-failure wait").stdout)
 
 
 def newest(fleet: TestClient, path: str) -> Any:
