@@ -55,7 +55,7 @@ def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]
         down = [*rebooted, *find(leaving)]
     for machine in down:
         if objection := next(fleet.service_objections(machine, first_started), None):
-            yield Obstacle(objection.answer("rollout"), objection.reason)
+            yield Obstacle(objection.answer("unattended"), objection.reason)
 
 
 def _read_fleet(run: MaintenanceRun) -> Availability:

@@ -25,7 +25,9 @@ from nanny_ops.protocol.rollout import MAX_RECHECK_MINUTES, MAX_ROLLBACKS, After
 #: The headings in the help.
 TARGETS, UPGRADE, SAFETY, ROLLOUT = "Targets", "Upgrade", "Safety", "Rollout"
 Words = list[str] | None
-Flag, Number, Text = bool | None, int | None, str | None
+Flag = bool | None
+Number = int | None
+Text = str | None
 GUEST_FORMS = "names or VMIDs, a range such as 100-120, or a pattern such as 'web*'."
 RING = (
     "canary, tag=TAG, name=PATTERN or N%, then any of concurrency=N, widen, bake=30m, failures=N or N%, "
