@@ -179,6 +179,7 @@ def summary(order: Order, places: Places) -> dict[str, Any]:
         "order": order.id,
         "kind": order.kind,
         **({"playbook": order.spec["playbook"]} if order.kind == "playbook" else {}),
+        **({"version": order.spec["version"]} if order.kind == "update" else {}),
         "where": where,
         "status": order.status,
         "outcome": order.outcome,

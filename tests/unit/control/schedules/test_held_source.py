@@ -170,3 +170,11 @@ def test_with_an_older_agent_a_released_version_is_named_as_pinned_until_the_adv
     said(f"{command} --yes")
     sim.run(3600)
     assert not any("Still pinned" in said(view) for view in views)
+
+
+def test_a_later_run_knows_that_it_holds_a_security_update(sim: PackagedFleet) -> None:
+    sim.run(7 * 24 * 3600)
+    assert len(sim.runs()) == 2
+    assert sim.last_report().holds_security_updates
+    said("hold add libweb* --reason frozen")
+    assert not sim.last_report().holds_security_updates
