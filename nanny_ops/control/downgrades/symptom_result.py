@@ -66,9 +66,7 @@ class SymptomCheck:
             return "unknown"
         if symptom.signal not in COUNTED:
             return "ended"
-        if symptom.worked_at or self.seen.tested is not None:
-            return "ended" if self._time(symptom.worked_at) >= since else "unknown"
-        return "ended" if self._was_open(symptom.key, changed_at) else "unknown"
+        return "ended" if self._time(symptom.worked_at) >= since else "unknown"
 
     def is_too_rare(self, symptom: Regression) -> bool:
         """Return whether a crash or an error line is so rare that no silence during a search can show its end."""
@@ -89,10 +87,7 @@ class SymptomCheck:
         return "stays" if silence.required(gap) <= silence.required(interval) else "unknown"
 
     def _has_observed(self, symptom: Regression) -> bool:
-        """Return whether the check could see a symptom; an older agent does not say what an unread part hides."""
-        if self.seen.tested is not None:
-            return symptom.key in self.seen.tested
-        return not self.seen.unread or (self.is_first and symptom.state == FAILS)
+        return symptom.key in (self.seen.tested or ())
 
     def _has_fallen_silent(self, symptom: Regression, changed_at: datetime) -> bool:
         """Return whether a failure is long overdue, by its rate before the first step; later steps dilute that rate."""
@@ -106,12 +101,6 @@ class SymptomCheck:
             return False
         required = silence.required(max(interval, waited))
         return required <= self.check.created_at - changed_at and (required <= MAX_SILENCE or not self.is_of_search)
-
-    def _was_open(self, key: str, changed_at: datetime) -> bool:
-        """Return whether a symptom was open before the last step. An agent before 0.9.0 dates no success."""
-        checks = [one for one in self.earlier if _is_check(one) and one.created_at < changed_at]
-        known = _find(_seen_by(self.tx, checks[-1]), key) if checks else None
-        return not checks or (known is not None and known.is_open)
 
     def _time(self, text: str) -> datetime:
         """Return a time of the target by the clock of its node, which also dates the steps."""

@@ -199,7 +199,11 @@ class Node:
         else:
             symptom["last_at"] = stamp(self.now - timedelta(hours=1))
         found = [symptom] if self.signal and not self.breaks_at_night else []
-        return {"probes": probes, "regression_check": {"patch_ids": ["patch-1"], "regressions": found}}
+        tested = record["regression_check"].get("tested") or None
+        if tested and symptom.get("state") == "ended":
+            symptom["worked_at"] = stamp(self.now)
+        check = {"patch_ids": ["patch-1"], "regressions": found, "tested": tested}
+        return {"probes": probes, "regression_check": check}
 
 
 def _probed(probe: Record, *, fails: bool) -> Record:

@@ -51,7 +51,7 @@ def ended(outcome: str, report: Fields | None = None, level: str = "success", ch
 def seen(signal: str = "page", seconds: int = 0, **states: str) -> Fields:
     last_at = stamp(NOW + timedelta(seconds=seconds))
     rows = [{"key": key, "signal": signal, "subject": key, "state": states[key], "last_at": last_at} for key in states]
-    return {"regression_check": {"regressions": rows}}
+    return {"regression_check": {"regressions": rows, "tested": list(states)}}
 
 
 def follow(guest: Guest, step: str, last: Fields, **fields: Any) -> tuple[str, Progress]:
@@ -193,6 +193,7 @@ def test_an_error_line_has_ended_once_it_is_long_overdue(
 ) -> None:
     (row,) = seen("error_line", last, cart="fails" if last > 0 else "ended")["regression_check"]["regressions"]
     row |= {"since": stamp(NOW - timedelta(hours=1)), "count_since": {"bad": lines}}
-    check = guest.orders.add("check", {"regression_check": {"regressions": [row], "unread": unread}})
+    found = {"regressions": [row], "unread": unread, "tested": [] if unread else ["cart"]}
+    check = guest.orders.add("check", {"regression_check": found})
     check = replace(check, created_at=NOW + timedelta(seconds=silence))
     assert symptoms.read(None, guest.machine, check, ["cart"], NOW) == {"cart": state}

@@ -65,17 +65,6 @@ def test_a_job_or_request_needs_a_failure_or_a_success_after_each_step(guest: Gu
     assert [search.check(310, "fails", 230, 130), search.check(340, "ended", 230, 330)] == ["unknown", "ended"]
 
 
-def test_with_an_older_agent_only_a_change_from_failing_to_ended_is_a_success(guest: Guest) -> None:
-    search = Search(guest, "job", unread=[])
-    assert search.check(0, "fails", -500) == "stays"
-    search.step(100)
-    assert search.check(140, "ended", -500) == "ended"
-    search.step(200)
-    assert [search.check(210, "ended", -500), search.check(240, "fails", 230)] == ["unknown", "stays"]
-    search.step(300)
-    assert search.check(340, "ended", 230) == "ended"
-
-
 def test_a_state_is_decided_by_a_look_that_could_observe_it(guest: Guest) -> None:
     search = Search(guest, "service")
     assert search.check(0, "fails", 0) == "stays"
