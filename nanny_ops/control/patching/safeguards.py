@@ -94,7 +94,9 @@ def defaults(*, installs: bool, work: Work = "guests", by_hand: bool = False) ->
     if not installs:  # a person's dry run lists the updates that the patch would install
         policy = replace(_NODE, probes=(), restart_services=False, replace_packages=by_hand)
         run = replace(_UNSTAGED, rings=(WHOLE,) if work == "guests" else ())
-    return Defaults(policy, replace(run, recheck_minutes=0) if by_hand else run)
+    if by_hand:  # a person is waiting, and decides on a search whose every rollback would discard data
+        run = replace(run, recheck_minutes=0, max_rollbacks=1)
+    return Defaults(policy, run)
 
 
 def patch(given: Mapping[str, Any]) -> Json:

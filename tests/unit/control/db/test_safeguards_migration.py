@@ -14,6 +14,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from tests.unit.control.schedules.site import ScheduledFleet, schedule_request
 
 CANARY = [{"canary": True}]
+WATCHED = {"mode": "apply", "restart_services": True, "probes": [{"kind": "services"}]}
 CHECKED = {"mode": "apply", "protect": "require-backup", "probes": [{"kind": "tcp", "port": 80}]}
 
 
@@ -27,6 +28,8 @@ CHECKED = {"mode": "apply", "protect": "require-backup", "probes": [{"kind": "tc
         ({"maintenance": {}}, "verdict", "none", ["services"]),
         ({"maintenance": {"remove_snapshots": True}}, "verdict", "none", []),
         ({"rings": CANARY}, "verdict", "none", []),
+        ({"rings": [{"percent": 50}], "versions": "tested"}, "verdict", "none", []),
+        ({"offline": True, "policy": WATCHED}, "outcome", "none", ["services"]),
         ({"policy": {"mode": "dry-run"}}, "outcome", "none", []),
     ],
 )
@@ -47,5 +50,5 @@ def test_a_schedule_gains_what_its_owner_has_not_switched_off(
     assert asdict(after) | {"policy": None} == before | {"policy": None}
     changed = {name for name, value in asdict(after.policy).items() if value != before["policy"][name]}
     assert changed <= {"protect", "backup_storage", "probes", "optional_safeguards"}
-    assert after.policy.optional_safeguards is (probes == ["services"])
+    assert after.policy.optional_safeguards is (probes == ["services"] and bool(changed))
     assert ("upgrade" in str(schedule_view.with_gains(stored, night.show()).warnings)) is bool(changed)

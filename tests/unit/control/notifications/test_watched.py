@@ -30,8 +30,7 @@ def mail(site: Site, night: ScheduledFleet) -> Site:
 
 
 def by_hand(**policy: Any) -> dict[str, Any]:
-    """Return a patch that makes one attempt; a search for the faulty update would add rollbacks of its own."""
-    return careful.by_hand(["web1"], {"names": ["web1"]}, policy, reboots=True) | {"after_failure": "wait"}
+    return careful.by_hand(["web1"], {"names": ["web1"]}, policy, reboots=True)
 
 
 def play(mail: Site, night: ScheduledFleet, request: dict[str, Any]) -> list[dict[str, Any]]:

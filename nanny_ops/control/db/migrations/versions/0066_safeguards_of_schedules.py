@@ -46,7 +46,12 @@ def _had_defaults(request: dict[str, Any]) -> bool:
     """Return whether a schedule was created with the safeguards, so that each one that it lacks was switched off."""
     if (options := request.get("maintenance")) is not None:  # it has no rings
         return bool(options.get("remove_snapshots"))
-    return request.get("halt_on") == "verdict" and any(ring.get("canary") for ring in request.get("rings", []))
+    if request.get("offline"):  # nor has this one, and no rule for halting
+        kinds = [probe["kind"] for probe in request["policy"].get("probes", [])]
+        return bool(request["policy"].get("restart_services")) and "services" in kinds
+    has_canary = any(ring.get("canary") for ring in request.get("rings", []))
+    # Own rings replace the canary, but leave the tested versions.
+    return request.get("halt_on") == "verdict" and (has_canary or request.get("versions") == "tested")
 
 
 def downgrade() -> None:
