@@ -5,6 +5,7 @@ import logging
 import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanager, closing
+from dataclasses import asdict
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -28,7 +29,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.worker import Worker
-from nanny_ops.control.http import openapi, problem, sub_path
+from nanny_ops.control.http import generated_clients, openapi, problem, sub_path
 from nanny_ops.control.http.address import VERSION_PREFIX
 from nanny_ops.control.http.streams import Streams
 from nanny_ops.control.investigations.action import Approvals
@@ -44,7 +45,7 @@ from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.orders.api import subscription
 from nanny_ops.control.orders.driver import Driver
 from nanny_ops.control.orders.executor import Executor
-from nanny_ops.control.patching import update_supply
+from nanny_ops.control.patching import safeguards, update_supply
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.dispatcher import PlaybookRunner
 from nanny_ops.control.playbooks.folder import Folders
@@ -242,7 +243,7 @@ def create_app(settings: Settings) -> FastAPI:
     app.state.confirmation = routes.CONFIRMATION
     app.routes.extend(routes.ROUTES)
     problem.install(app, routes.ROUTERS)
-    openapi.install(app)
+    openapi.install(app, generated_clients.Defaults(safeguards.of_guest_patch(), asdict(safeguards.Drain())))
     app.add_middleware(Gate, state=state)
     if prefix:
         app.add_middleware(sub_path.SubPath, prefix=prefix)

@@ -32,7 +32,7 @@ SEVERAL = {
     "control/orders/pages/order.py": "orders",
     "control/patching/preview.py": "packages",
     "control/patching/prune.py": "guests",
-    "control/patching/review.py": "guests",
+    "control/rollouts/review.py": "guests",
     "control/rollouts/plan.py": "targets",
     "control/windows/cron_rule.py": "days",
     "diagnosis/trace_subset.py": "probes",

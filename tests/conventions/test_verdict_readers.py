@@ -20,6 +20,7 @@ READERS = (
     "control/rollouts/ring.py",
     "control/schedules/work.py",
     "cli/operator/patching/patch_wait.py",
+    "cli/operator/patching/rollout_*",
     "cli/operator/rollouts/*",
 )
 #: The field of a schedule has the same name, but describes its terms and no result.

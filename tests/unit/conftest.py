@@ -11,8 +11,8 @@ import pytest
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.fleet import task
 from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.tasks import task
 from nanny_ops.client import Client
 from nanny_ops.control.db import database
 from tests.support import compiled_sql

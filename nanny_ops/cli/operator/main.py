@@ -33,7 +33,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "cluster": ("nanny_ops.cli.operator.fleet.proxmox:cluster", "Proxmox VE clusters."),
         "storage": ("nanny_ops.cli.operator.fleet.proxmox:storage", "Storages of each node."),
         "task": (
-            "nanny_ops.cli.operator.fleet.task",
+            "nanny_ops.cli.operator.tasks.task",
             "Tasks of nanny-ops, such as patches and reboots, and failed Proxmox VE tasks.",
         ),
         "event": ("nanny_ops.cli.operator.fleet.event", "Changes in the fleet."),

@@ -1,26 +1,27 @@
 """The changes to the OpenAPI document without which a generated client loses answers or protection."""
 
-from collections.abc import Iterator
-from dataclasses import asdict
-from typing import Any
-
-from nanny_ops.control.patching import safeguards
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
 
 Schema = dict[str, Any]
 #: Has the default of a field whose omission counts. Generators ignore it, whereas a client sends each ``default``.
 DEFAULT = "x-default"
 #: Marks a field that only a careful request, or the change of a schedule, may leave out.
 PLAIN_REQUIRED = "x-required-unless-careful"
-#: The defaults for a patch of guests that installs.
-_USUAL = safeguards.rollout({"policy": {"mode": "apply"}})
-_SAFEGUARDS = {name: value for name, value in (_USUAL | _USUAL["policy"]).items() if name not in {"policy", "mode"}}
 BYTES = "application/octet-stream"
 #: The beginnings of the media types that generators can send, and of those that they can read.
 _SENT = ("application/json", "application/x-www-form-urlencoded", "multipart/form-data", BYTES)
 _READ = ("application/json", "text/", BYTES)
 
 
-def prepare(document: Schema) -> None:
+class Defaults(NamedTuple):
+    """The values that the control plane gives to omitted fields, by field name."""
+
+    patch: Mapping[str, Any]
+    drain: Mapping[str, Any]
+
+
+def prepare(document: Schema, defaults: Defaults) -> None:
     """Change a document whose schemas have their final names."""
     schemas = document["components"]["schemas"]
     _set_titles(schemas)
@@ -28,7 +29,7 @@ def prepare(document: Schema) -> None:
         for operation in operations.values():
             body = operation.get("requestBody", {}).get("content", {})
             for record, is_partial in _filled_records(body.get("application/json", {}).get("schema", {}), schemas):
-                _leave_to_control_plane(record, is_partial=is_partial)
+                _leave_to_control_plane(record, defaults, is_partial=is_partial)
             _offer_bytes(body, _SENT)
             for response in operation["responses"].values():
                 _offer_bytes(response.get("content", {}), _READ)
@@ -57,10 +58,10 @@ def _filled_records(
         yield from _filled_records(inner, schemas, is_part=is_partial)
 
 
-def _leave_to_control_plane(record: Schema, *, is_partial: bool) -> None:
+def _leave_to_control_plane(record: Schema, defaults: Defaults, *, is_partial: bool) -> None:
     """Keep a client from sending values that its user has not chosen; they replace defaults and stored values."""
     fields = record["properties"]
-    usual = _SAFEGUARDS if fields.keys() & {"policy", "mode"} else asdict(safeguards.Drain())
+    usual = defaults.patch if fields.keys() & {"policy", "mode"} else defaults.drain
     for name, field in fields.items():
         if "default" in field and (is_partial or name in usual):
             field[DEFAULT] = field.pop("default")

@@ -51,19 +51,19 @@ MEANINGS = {
 Operation = dict[str, Any]
 
 
-def install(app: FastAPI) -> None:
+def install(app: FastAPI, defaults: generated_clients.Defaults) -> None:
     """Serve the completed document at ``/openapi.json``."""
 
     def openapi() -> dict[str, Any]:
         if app.openapi_schema is None:
             document = get_openapi(title=app.title, version=app.version, summary=app.summary, routes=app.routes)
-            app.openapi_schema = complete(document)
+            app.openapi_schema = complete(document, defaults)
         return app.openapi_schema
 
     app.openapi = openapi  # type: ignore[method-assign]  # FastAPI's documented way
 
 
-def complete(document: dict[str, Any]) -> dict[str, Any]:
+def complete(document: dict[str, Any], defaults: generated_clients.Defaults) -> dict[str, Any]:
     """Add security schemes and error responses to every operation, and give the schemas readable names."""
     document = _named(document)
     named_guest.document(document)
@@ -77,7 +77,7 @@ def complete(document: dict[str, Any]) -> dict[str, Any]:
     used = set(re.findall(r'/schemas/([^"/]+)"', json.dumps(document)))
     for name in parts["schemas"].keys() - used:
         del parts["schemas"][name]  # FastAPI's own errors, and responses that a route describes itself
-    generated_clients.prepare(document)
+    generated_clients.prepare(document, defaults)
     return document
 
 

@@ -18,13 +18,13 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import guest_of
 from nanny_ops.control.patching import options, safeguards
-from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.catalogue import Catalogue, require_ansible
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, NannyError, NotFound, ValidationFailed
 from nanny_ops.protocol.diagnosis import MODEL_RULE, Diagnosis

@@ -139,6 +139,12 @@ def maintenance(given: Mapping[str, Any]) -> Json:
     return {**given, "policy": _policy(policy, defaults(installs=policy.get("mode") == "apply", work="nodes").policy)}
 
 
+def of_guest_patch() -> Json:
+    """Return the defaults of a rollout that installs and those of its policy, by field name."""
+    usual = rollout({"policy": {"mode": "apply"}})
+    return {name: value for name, value in (usual | usual["policy"]).items() if name not in {"policy", "mode"}}
+
+
 def rings_for(request: RolloutRequest, targets: int) -> list[Ring]:
     """Return the rings of a plan. A dry run needs no canary, and neither does one guest that a person has named."""
     is_needless = request.policy.mode != "apply" or (request.by_hand and targets == 1)

@@ -5,7 +5,7 @@ import uuid
 
 from nanny_ops.cli.operator.agents import agent as agents
 from nanny_ops.cli.operator.agents import release
-from nanny_ops.cli.operator.fleet import task
+from nanny_ops.cli.operator.tasks import task
 from nanny_ops.errors import SettingsError
 from tests.fakes.release import archive
 from tests.integration.control.test_cli_signing_key import call

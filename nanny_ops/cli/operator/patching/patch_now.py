@@ -13,9 +13,15 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import exclusion_prompt, patch_choice, patch_result, patch_wait, run_options
+from nanny_ops.cli.operator.patching import (
+    exclusion_prompt,
+    patch_choice,
+    patch_result,
+    patch_wait,
+    rollout_view,
+    run_options,
+)
 from nanny_ops.cli.operator.patching.run_options import ROLLOUT, SAFETY, TARGETS
-from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect

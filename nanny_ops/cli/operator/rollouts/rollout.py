@@ -5,8 +5,8 @@ from typing import Annotated, get_args
 
 import typer
 
-from nanny_ops.cli.operator.rollouts import rollout_view
-from nanny_ops.cli.operator.rollouts.totals import format_counts, repair_note
+from nanny_ops.cli.operator.patching import rollout_view
+from nanny_ops.cli.operator.patching.rollout_totals import format_counts, repair_note
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect

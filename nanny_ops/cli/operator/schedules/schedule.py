@@ -10,9 +10,8 @@ from typing import Annotated, Any
 import typer
 
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
-from nanny_ops.cli.operator.patching import patch_choice
+from nanny_ops.cli.operator.patching import patch_choice, rollout_view
 from nanny_ops.cli.operator.patching.run_options import with_options
-from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.schedules import (
     exclusion_list,
     schedule_help,

@@ -148,16 +148,7 @@ def with_default(
 
             If both do not fit, the options go first only for a verb with an argument, as in ``patch GUEST``.
             """
-            page, groups = copy.deepcopy(formatter), _groups(self.commands[verb].get_params(ctx))
-            arguments = "".join(f" {entry(param, ctx)[0]}" for param in groups.pop("Arguments", ()))
-            page.write_usage(ctx.command_path, f"[OPTIONS]{arguments}")
-            page.write_usage(ctx.command_path, "COMMAND [ARGS]...", prefix="   or: ")
-            self.format_help_text(ctx, page)
-            _write_section(groups.pop("Options"), ctx, page, "Options")
-            named = copy.deepcopy(page)
-            _write_names(groups, named)
-            if groups and named.getvalue().count("\n") <= SCREEN - 2:  # the commands need two lines
-                page = named
+            page, arguments = _default_verb_page(self, self.commands[verb], ctx, formatter)
             whole = copy.deepcopy(page)
             self.format_commands(ctx, whole)
             if whole.getvalue().count("\n") <= SCREEN:
@@ -168,6 +159,21 @@ def with_default(
                 super().format_help(ctx, formatter)
 
     return DefaultVerb
+
+
+def _default_verb_page(group: NounGroup, command: Any, ctx: Any, formatter: Any) -> tuple[Any, str]:
+    """Return the help of a group without its commands, and the arguments of the verb that may be left out."""
+    page, groups = copy.deepcopy(formatter), _groups(command.get_params(ctx))
+    arguments = "".join(f" {entry(param, ctx)[0]}" for param in groups.pop("Arguments", ()))
+    page.write_usage(ctx.command_path, f"[OPTIONS]{arguments}")
+    page.write_usage(ctx.command_path, "COMMAND [ARGS]...", prefix="   or: ")
+    group.format_help_text(ctx, page)
+    _write_section(groups.pop("Options"), ctx, page, "Options")
+    named = copy.deepcopy(page)
+    _write_names(groups, named)
+    if groups and named.getvalue().count("\n") <= SCREEN - 2:  # the commands need two lines
+        page = named
+    return page, arguments
 
 
 def _first_words(command: Any, ctx: Any, incomplete: str) -> list[Any]:

@@ -23,9 +23,9 @@ from nanny_ops.control.assistant.tools.patched_only import is_left_alone
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
 from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.patching import preview, safeguards
-from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import node_zone, window_service

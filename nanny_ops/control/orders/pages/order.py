@@ -20,8 +20,8 @@ from nanny_ops.control.orders.pages import patch_result
 from nanny_ops.control.orders.pages.output import read_progress
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.release_upgrades import api as release_upgrade_api
+from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.errors import ValidationFailed

@@ -15,10 +15,10 @@ from nanny_ops.control.fleet.pages.guest import Wanted, all_guests
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.pages.output import read_progress
-from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import as_shown
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import cover as schedule_cover

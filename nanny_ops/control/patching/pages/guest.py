@@ -17,11 +17,11 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import plan_words

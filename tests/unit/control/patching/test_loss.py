@@ -10,8 +10,7 @@ from ansible_collections.nanny.ops.plugins.modules import order as order_module
 from ansible_collections.nanny.ops.plugins.modules import rollout as rollout_module
 from fastapi.testclient import TestClient
 
-from nanny_ops.cli.operator.patching import patch_view, patch_wait
-from nanny_ops.cli.operator.rollouts import rollout_view
+from nanny_ops.cli.operator.patching import patch_view, patch_wait, rollout_view
 from nanny_ops.control.db.database import Database
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import ServiceChange

@@ -5,7 +5,7 @@ from datetime import datetime
 
 import pytest
 
-from nanny_ops.cli.operator.rollouts import rollout_view
+from nanny_ops.cli.operator.patching import rollout_view
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.patch_report import Protection

@@ -8,8 +8,8 @@ import httpx
 import pytest
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.fleet import task
 from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.tasks import task
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 

@@ -168,12 +168,8 @@ CALLS = {
     "investigations": _list("/api/investigations", "agent_id", "status", "outcome", reads=_INVESTIGATION),
     "investigation": _get("/api/investigations/{investigation_id}", reads=_INVESTIGATION),
     "cancel investigation": _post("/api/investigations/{investigation_id}/cancel", reads=_INVESTIGATION),
-    "approve action": Call(
-        "POST",
-        "/api/investigations/{investigation_id}/actions/{number}/approve",
-        ("careful",),
-        (),
-        ("state", "reason", "check_id"),
+    "approve action": _post(
+        "/api/investigations/{investigation_id}/actions/{number}/approve", reads=("state", "reason", "check_id")
     ),
     "make enrollment token": _post("/api/enrollment-tokens", *ENROLLMENT, reads=(*_TOKEN, "token")),
     "enrollment tokens": _list("/api/enrollment-tokens", "name", reads=_TOKEN),

@@ -66,9 +66,9 @@ options:
     type: int
   careful:
     description:
-      - If the approved action patches a guest, also restart the services that use replaced files.
-      - Regardless of this option, such a patch has a snapshot or backup where possible, a health check and automatic
-        rollback.
+      - Has no effect.
+      - An approved patch of a guest always restarts the services that use replaced files. It also has a snapshot or
+        backup where possible, a health check and automatic rollback.
     type: bool
     version_added: 0.4.0
   wait:
@@ -200,10 +200,7 @@ def _approve(module, plane, investigation):
         module.fail_json(msg="There is no action %d; this investigation proposes %d." % (number, len(actions)))
     changed = actions[number - 1]["state"] in ("proposed", "dropped")
     if not module.check_mode:
-        query = {"careful": True} if module.params["careful"] else {}
-        action = plane.ask(
-            "approve action", query=query, repeat=True, investigation_id=investigation["id"], number=str(number)
-        )
+        action = plane.ask("approve action", repeat=True, investigation_id=investigation["id"], number=str(number))
         if module.params["wait"]:
             _wait(module, plane, action["check_id"])
         investigation = _get(plane, investigation["id"])

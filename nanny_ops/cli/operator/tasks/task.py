@@ -44,8 +44,8 @@ def watch_task(task: order.OrderId, as_json: AsJson = False) -> None:
     # The lists of this noun start faster without these.
     from nanny_ops.cli.operator.investigations import investigation
     from nanny_ops.cli.operator.maintenance import maintenance_view
+    from nanny_ops.cli.operator.patching import rollout_view
     from nanny_ops.cli.operator.playbooks import playbook
-    from nanny_ops.cli.operator.rollouts import rollout_view
 
     with connect() as client:
         found = client.order(task)

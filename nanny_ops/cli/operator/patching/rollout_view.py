@@ -8,7 +8,7 @@ from typing import Any
 
 import typer
 
-from nanny_ops.cli.operator.rollouts.totals import (
+from nanny_ops.cli.operator.patching.rollout_totals import (
     SKIPPED,
     format_counts,
     repair_note,
