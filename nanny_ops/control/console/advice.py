@@ -84,8 +84,9 @@ COUNTERPARTS = (
     Counterpart("patch {} --dry-run", "Dry run…", _GUEST + "actions", "operator", "on the page of {}"),
     Counterpart("patch show {}", "The task", "orders/{}", place="under Tasks"),
     Counterpart("patch {}", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
+    # Stored messages of earlier releases name the option --accept-loss.
     Counterpart(
-        r"patch (\d+|guest-[0-9a-f-]+) --accept-failure",
+        r"patch (\d+|guest-[0-9a-f-]+) --accept-(?:failure|loss)",
         "Accept the failure…",
         _GUEST + "accept-loss",
         "operator",
@@ -93,7 +94,7 @@ COUNTERPARTS = (
     ),
     # A name may be that of a host, whose failure no page accepts. The search page then shows the command.
     Counterpart(
-        "patch {} --accept-failure",
+        "patch {} --accept-(?:failure|loss)",
         "Accept the failure…",
         _GUEST + "accept-loss",
         "operator",
