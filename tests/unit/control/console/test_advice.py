@@ -65,7 +65,12 @@ def test_each_remedy_has_its_button_unless_it_needs_a_terminal() -> None:
     remedies = [*(code.remedy for code in CODES.values()), *(topic.advice for topic in TOPICS.values())]
     shown = [advice.in_words(text.replace("GUEST", "101").replace("ORDER", "patch-1")) for text in remedies]
     left = {command for text in shown for command in re.findall(r"(?:`|: )nanny-ops ([^`]+)", text)}
-    assert left == {"patch release patch-1", "script sign", "patch 101 --dist-upgrade --only PACKAGES"}
+    assert left == {
+        "patch release patch-1",
+        "script sign",
+        "patch 101 --dist-upgrade --only PACKAGES",
+        "patch 101 --protect none",
+    }
 
 
 def test_each_button_leads_to_a_page() -> None:

@@ -207,21 +207,6 @@ def test_a_mistake_in_the_options_is_explained_before_any_request(line: str, mes
     assert message in error.message
 
 
-def test_only_run_and_ask_need_a_control_plane_that_knows_ask(admin: Workstation) -> None:
-    def refuse_as_0_8(request: httpx.Request) -> httpx.Response | None:
-        if b'"ask"' not in request.content:
-            return None
-        refusal = admin.node.http.post(request.url.path, json={"agent_id": "a1", "unknown": True})
-        content = refusal.content.replace(b"unknown", b"ask")
-        return httpx.Response(
-            refusal.status_code, headers={"Content-Type": refusal.headers["Content-Type"]}, content=content
-        )
-
-    admin.intercept = refuse_as_0_8
-    assert "version 0.9.0 or later" in str(admin.run().exception)
-    assert admin.type("nginx", "--dry-run").exit_code == 0
-
-
 def test_the_plan_of_a_search_names_some_sources_and_its_json_has_all_packages(
     admin: Workstation, monkeypatch: pytest.MonkeyPatch
 ) -> None:

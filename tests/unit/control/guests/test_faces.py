@@ -29,13 +29,13 @@ def test_old_order_is_listed_with_the_name_of_its_own_guest(sim):
 
 
 def test_schedule_names_its_lost_guest_until_the_option_is_unset(sim, fleet):
-    said("schedule change week --exclude-vmid 110")
+    said("schedule change week --exclude-guest 110")
     replace_shop(sim)
     said("schedule change week --description weekly")
     assert "shop (gone)" in said("schedule show week")
-    said("schedule change week --exclude-vmid 111")
+    said("schedule change week --exclude-guest 111")
     assert "shop (gone)" in said("schedule show week")
-    said("schedule change week --unset exclude-guest --exclude-vmid 110")
+    said("schedule change week --unset exclude-guest --exclude-guest 110")
     stored = fleet.get("/api/schedules/week").json()["exclude"]
     assert (stored["vmids"], stored["guest_ids"]) == ([110], [])
 

@@ -3,6 +3,7 @@
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.orders import lifecycle
@@ -39,9 +40,10 @@ def test_the_target_fixes_the_scope(site: Site) -> None:
 
 
 def test_impossible_requests_reach_no_machine(site: Site) -> None:
+    site.write(lambda tx: agent_store.change(tx, "a2", version="0.9.0"))
     cases = {
         "is stopped": {"vmid": 102}, "no longer exists": {"vmid": 103}, "template": {"vmid": 104},
-        "runs on pve3": {"vmid": 105}, "update it": {"vmid": 101, "agent_id": "a2"},
+        "runs on pve3": {"vmid": 105}, "pve2 is outdated": {"vmid": 101, "agent_id": "a2"},
         "describe the problem": {"issue": " " * 20},
     }  # fmt: skip
     for message, fields in cases.items():

@@ -35,9 +35,9 @@ ACCOUNTS = f"""
 STORIES = {
     "schedules": """
         window add sunday --cron 'sun 02:00' --duration 2h --blackout 2031-01-01; window change sunday --clear-blackouts
-        window change sunday --duration 3h; window remove sunday; schedule add week sat 02:00 --exclude-vmid 100
+        window change sunday --duration 3h; window remove sunday; schedule add week sat 02:00 --exclude-guest 100
         schedule change week 03:30; schedule change week --description new
-        schedule change week --unset exclude-vmid=100 --exclude-vmid 101
+        schedule change week --unset exclude-guest=100 --exclude-guest 101
         schedule pause week; schedule resume week; schedule skip week; schedule run week; schedule remove week
     """,
     "decisions": f"""

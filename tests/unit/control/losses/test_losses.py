@@ -29,7 +29,7 @@ from tests.support.ports import free_port
 from tests.unit.control.cluster_site import TEAM
 from tests.unit.control.losses.site import MAIL, Site
 
-WEEK = ("schedule add week sat 02:00 --exclude-vmid 100 --exclude vim", "window change week --blackout 2031-01-01")
+WEEK = ("schedule add week sat 02:00 --exclude-guest 100 --exclude vim", "window change week --blackout 2031-01-01")
 ME = f"notification add me {MAIL} a@example.com"
 REVOKE = {"method": "POST", "path": "/api/agents/a1/revoke"}
 
@@ -234,7 +234,12 @@ def test_the_reboot_that_asks_can_be_forced(site: Site) -> None:
 @pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("line", "cannot_ask", "code"),
-    [("reboot pve1", False, 0), ("agent revoke pve1", True, 1), ("schedule remove none", False, 1)],
+    [
+        ("agent revoke pve1", False, 0),
+        ("reboot pve1", False, 1),
+        ("agent revoke pve1", True, 1),
+        ("schedule remove none", False, 1),
+    ],
 )
 def test_a_dry_run_changes_nothing_and_fails_if_the_loss_is_unknown(
     site: Site, line: str, cannot_ask: bool, code: int

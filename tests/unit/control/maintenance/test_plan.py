@@ -51,13 +51,6 @@ def test_a_vm_with_the_cpu_of_its_host_avoids_a_lesser_one(host_cpu: bool, targe
     assert place(replace(READING, peers=peers, guests=guests), MaintenanceOptions())[0][0].target == target
 
 
-def test_an_outdated_agent_cannot_keep_an_ha_guest_on_its_node() -> None:
-    reading = replace(READING, guests=[replace(VM, ha=True, local_resources=["hostpci0"])])
-    [placement], _ = place(reading, MaintenanceOptions(**STAY), outdated=True)
-    assert placement.method == "blocked"
-    assert placement.reason.endswith("stop it first.")
-
-
 def test_placed_guests_use_up_the_room() -> None:
     guests = [replace(VM, vmid=vmid, running=vmid < 104) for vmid in range(100, 105)]
     placements, _ = place(replace(READING, guests=guests), MaintenanceOptions())

@@ -185,8 +185,7 @@ def test_a_change_adds_an_exclusion_and_shows_the_list(sim: SimulatedFleet) -> N
     [
         ("exclude-guest", "exclude", "names", "sh*", "ma*"),
         ("exclude-guest", "exclude", "ranges", "1-2", "3-4"),
-        ("exclude-vmid", "exclude", "vmids", 110, 111),
-        ("exclude-name", "exclude", "names", "sh*", "ma*"),
+        ("exclude-guest", "exclude", "vmids", 110, 111),
         ("exclude-tag", "exclude", "tags", "db", "lab"),
         ("exclude-pool", "exclude", "pools", "prod", "test/shop"),
         ("exclude-node", "exclude", "nodes", "pve8", "pve9"),
@@ -259,7 +258,7 @@ def test_a_hold_with_the_name_of_a_guest_is_added_at_a_terminal_too(
 
 
 def test_a_stray_number_is_no_time(sim: SimulatedFleet) -> None:
-    assert "commas" in refusal("schedule change week --exclude-vmid 110 5")
+    assert "commas" in refusal("schedule change week --exclude-guest 110 5")
 
 
 def test_all_agree_on_the_next_run_after_a_skip_and_a_pause(sim: SimulatedFleet, fleet: TestClient) -> None:

@@ -87,9 +87,12 @@ def test_fleet_and_guest_holds_become_script_exclusions(site: Database, now: dat
     add(site, now, "postgresql-16", scope="group", tag="DB")
     add(site, now, "pve-kernel", scope="host", agent_id="agent-1")
     add(site, now, "nginx", scope="guest", guest_id="guest-101")
-    assert argv(placed(site, now, vmid="100")) == ["--exclude=containerd,postgresql-16"]
-    assert argv(placed(site, now, vmid="101", exclude=["vim", "nginx"])) == ["--exclude=vim,nginx,containerd"]
-    assert argv(placed(site, now)) == ["--exclude=containerd,pve-kernel"]
+    assert argv(placed(site, now, vmid="100")) == ["--exclude=containerd,postgresql-16", "--inventory=none"]
+    assert argv(placed(site, now, vmid="101", exclude=["vim", "nginx"])) == [
+        "--exclude=vim,nginx,containerd",
+        "--inventory=none",
+    ]
+    assert argv(placed(site, now)) == ["--exclude=containerd,pve-kernel", "--inventory=none"]
 
 
 def test_the_order_says_why_a_package_is_left_and_until_when(site: Database, now: datetime) -> None:

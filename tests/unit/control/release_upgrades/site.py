@@ -5,6 +5,7 @@ from typing import Any
 
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch
@@ -73,6 +74,11 @@ def report_wait(fleet: TestClient, order_id: str, now: datetime, number: int | N
     answer = fleet.post(f"{path}/renew", json={"lease": lease, "repair_wait": wait, "remark": f"Wait {number}."})
     assert answer.status_code == 200, answer.text
     return dict(answer.json())
+
+
+def outdate_pve2(fleet: TestClient) -> None:
+    """Leave ``a1`` as the only agent that gets tasks."""
+    change(fleet, lambda tx: agent_store.change(tx, "a2", version="0.9.0"))
 
 
 def change(fleet: TestClient, work: Any) -> Any:

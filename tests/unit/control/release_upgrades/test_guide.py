@@ -17,7 +17,7 @@ from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.watch import END, STATUS
 from tests.support.tree import ROOT
-from tests.unit.control.release_upgrades.site import BLOCKED, FAILURE, answer_check, finish, report_wait
+from tests.unit.control.release_upgrades.site import BLOCKED, FAILURE, answer_check, finish, outdate_pve2, report_wait
 
 PAGE = (ROOT / "docs" / "release-upgrades.md").read_text()
 APPS = {"release-upgrade": release_upgrade, "snapshot": snapshot}
@@ -27,6 +27,7 @@ Type = Callable[..., Result]
 @pytest.fixture
 def typed(fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch) -> Type:
     """Return what runs a command line; an order ends as soon as somebody follows it."""
+    outdate_pve2(fleet)
 
     def answer(request: httpx.Request) -> httpx.Response:
         headers = {**request.headers, "Authorization": str(fleet.headers["Authorization"])}

@@ -10,7 +10,7 @@ from nanny_ops.cli.operator.patching import patch_view
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
-from nanny_ops.control.gate.rules import Answer, Obstacle
+from nanny_ops.control.gate.rules import Answer, Obstacle, Way
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders import leases
@@ -138,12 +138,13 @@ def test_it_holds_its_guest_but_no_slot_of_its_node(fleet: TestClient, waiting: 
     assert change(fleet, must_wait)
 
 
+@pytest.mark.parametrize("way", ["unattended", "named"])
 def test_a_rollout_leaves_the_guest_out_instead_of_waiting_for_it(
-    fleet: TestClient, waiting: str, now: datetime
+    fleet: TestClient, waiting: str, now: datetime, way: Way
 ) -> None:
     def obstacle(tx: Any) -> Obstacle | None:
         found = Availability(tx, TEAM, [], now)
-        return PatchGate(found, "rollout").obstacle(found.find(TargetId("c1", "lxc:100")), "patch")
+        return PatchGate(found, way).obstacle(found.find(TargetId("c1", "lxc:100")), "patch")
 
     assert change(fleet, obstacle) == Obstacle(Answer.LEAVE_OUT, "The release upgrade of web1 is waiting for a repair.")
 

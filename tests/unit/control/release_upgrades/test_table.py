@@ -8,7 +8,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.machine.trust.policy import READING, Policy, report
 from tests.support.operator_client import sign_in_as, submit
-from tests.unit.control.release_upgrades.site import BLOCKED, NESTING, WEB1, change, check, row, scan
+from tests.unit.control.release_upgrades.site import BLOCKED, NESTING, WEB1, change, check, outdate_pve2, row, scan
 
 
 def test_a_target_is_unknown_until_it_is_checked_and_the_worst_come_first(fleet: TestClient) -> None:
@@ -42,12 +42,13 @@ def test_a_dry_run_that_finds_another_release_replaces_the_check(
 
 
 def test_checking_all_names_what_it_skips_and_repeats_no_open_check(fleet: TestClient) -> None:
+    outdate_pve2(fleet)
     first, second = (fleet.post("/api/readiness-checks").json() for _ in range(2))
     assert sorted(order["target"] for order in first["orders"]) == ["host", "lxc:100", "qemu:106"]
     assert [order["id"] for order in second["orders"]] == [order["id"] for order in first["orders"]]
     sentences = {reason.partition(". ")[0] for reason in first["skipped"]}
     assert {"db1: The guest is not running.", "far: No agent runs on its node pve3"} <= sentences
-    assert any(text.startswith("web2: The agent on pve2 cannot check") for text in first["skipped"])
+    assert any(text.startswith("web2: The agent on pve2 is outdated") for text in first["skipped"])
     assert row(fleet)["open_check"] in {order["id"] for order in first["orders"]}
 
 

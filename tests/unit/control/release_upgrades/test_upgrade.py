@@ -22,7 +22,17 @@ from tests.fakes.policies import with_own_scripts
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
 from tests.unit.control.cluster_site import TEAM
-from tests.unit.control.release_upgrades.site import BLOCKED, WEB1, change, check, finish, place, row, scan
+from tests.unit.control.release_upgrades.site import (
+    BLOCKED,
+    WEB1,
+    change,
+    check,
+    finish,
+    outdate_pve2,
+    place,
+    row,
+    scan,
+)
 
 
 def refusal(fleet: TestClient, status: int = 409, **fields: Any) -> str:
@@ -55,7 +65,8 @@ def test_only_its_override_allows_an_upgrade_without_a_snapshot(fleet: TestClien
 def test_what_cannot_be_upgraded_is_refused_with_the_reason(fleet: TestClient) -> None:
     assert "there is no check 'nestin'" in refusal(fleet, 422, overrides=["nestin"])
     assert "never upgrades a node" in refusal(fleet, vmid="")
-    assert "agent on pve2 cannot upgrade" in refusal(fleet, agent_id="a2", vmid=101)
+    outdate_pve2(fleet)
+    assert "agent on pve2 is outdated" in refusal(fleet, agent_id="a2", vmid=101)
     scan(fleet, "24.04", "ubuntu")
     assert "last seen with Ubuntu 24.04" in refusal(fleet)
     change(fleet, lambda tx: inventory_store.mark_guests(tx, ["guest-100"], tags="nanny-ops"))

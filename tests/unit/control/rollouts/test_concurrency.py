@@ -165,7 +165,7 @@ def test_a_missed_guest_goes_before_those_of_a_fuller_node(database: Database, n
 
 def test_a_careful_schedule_widens_the_rings_without_a_concurrency() -> None:
     rings = careful.schedule({"rings": [{"percent": 10, "concurrency": 4}, {"percent": 50, "widen": False}, {}]})
-    assert [ring.get("widen") for ring in rings["rings"]] == [None, False, True]
+    assert [ring["widen"] for ring in rings["rings"]] == [False, False, True]
 
 
 #: The state and the step of a guest.

@@ -10,6 +10,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
 from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.support.bare import bare
 from tests.support.operator_client import submit
 
 
@@ -141,7 +142,7 @@ def test_a_patch_without_a_check_does_not_say_how_the_guest_runs(
 ) -> None:
     sim.machines["shop"].outcome = outcome
     request = {"select": {"names": ["shop"]}, "policy": {"mode": "apply"}, "reboot": "always"}
-    fleet.post("/api/rollouts", json=request).raise_for_status()
+    fleet.post("/api/rollouts", json=bare(request)).raise_for_status()
     sim.run(400)
     (patch,) = [job.order.id for job in sim.jobs if job.kind == "apply"]
     page = console.get(f"/console/orders/{patch}").text
