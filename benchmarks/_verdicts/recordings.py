@@ -58,10 +58,6 @@ def save_checks(trial: Trial, file: Path) -> None:
         file.write_bytes(lzma.compress(msgspec.json.encode(recorded)))
 
 
-def load_checks(file: Path) -> RecordedChecks:
-    return msgspec.json.decode(lzma.decompress(file.read_bytes()), type=RecordedChecks)
-
-
 def replay(watch: RecordedWatch) -> Judgement:
     """Judge the recorded looks as ``Watcher`` does; the result is empty if the present rules want further looks."""
     baseline = watch.baseline

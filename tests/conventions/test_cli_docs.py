@@ -24,7 +24,7 @@ def test_every_argument_and_option_has_a_help_text() -> None:
     ("program", "codes"),
     [
         ("nanny-ops", {exit_codes.NO_DATA, *(code for _, code in exit_codes.OPERATOR)}),
-        ("nanny-agent", {RESTART_EXIT_CODE, *(code for _, code in exit_codes.AGENT)}),
+        ("nanny-agent", {RESTART_EXIT_CODE, exit_codes.NOT_REVOKED, *(code for _, code in exit_codes.AGENT)}),
     ],
 )
 def test_exit_codes_are_documented(program: str, codes: set[int]) -> None:

@@ -13,7 +13,6 @@ COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
 OTHERS = {
     "POST /api/rollouts/plan": "changes nothing",
     "POST /api/maintenances": "patches only nodes, which have no snapshot",
-    "POST /api/maintenances/plan": "changes nothing",
     "control/investigations/action.py": "needs a diagnosed fault; tests/unit/control/investigations/test_action.py",
     "control/rollouts/action.py": "repeats the stored request of a rollout",
     "playbook site": "adds its schedules with the module schedule",

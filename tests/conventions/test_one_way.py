@@ -56,7 +56,7 @@ def test_no_second_way_is_taught(texts: Callable[[], Iterator[tuple[str, str]]])
 @pytest.mark.parametrize(
     ("text", "count"),
     [
-        ("Type 'nanny-ops task run --vmid 101'.", 2),
+        ("Type 'nanny-ops task run patch --vmid 101'.", 2),
         ("`schedule add web sat 02:00 --name web1`, with NANNY_OPS_URL", 2),
         ("The last patch run; `nanny-ops token add --name ci`; `nanny-ops patch 101 --dry-run`.", 0),
     ],

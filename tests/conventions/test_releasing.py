@@ -68,5 +68,5 @@ def test_the_workflow_can_only_read_and_pins_its_actions() -> None:
 
 def test_the_files_that_the_collection_carries_are_marked_as_generated() -> None:
     marked = _shell("git ls-files ':(attr:linguist-generated)' ':!docs' ':!requirements'").split()
-    wanted = {*carried.modules(), *carried.playbooks(), *(carried.FOLDER / name for name in carried.files())}
+    wanted = {*carried.modules(), *(carried.FOLDER / name for name in carried.files())}
     assert wanted <= {ROOT / name for name in marked}

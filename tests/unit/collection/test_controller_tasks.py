@@ -44,7 +44,7 @@ WITHOUT_CONNECTION = {
 ON_THE_HOST = "nanny.ops.patch"
 
 
-def faults(entries: list[Any], inherited: dict[str, Any], place: str = "") -> Iterator[str]:
+def faults(entries: list[Any], inherited: dict[str, Any], place: str = "", folder: Path = ROOT) -> Iterator[str]:
     """Yield a line for each task that may run on the controller without the overrides, or elsewhere with them."""
     facts: dict[str, Any] = {}
     for entry in entries:
@@ -54,26 +54,34 @@ def faults(entries: list[Any], inherited: dict[str, Any], place: str = "") -> It
             where = "localhost"
         if sections := [entry[name] for name in SECTIONS if name in entry]:
             for section in sections:
-                yield from faults([{"role": one} if isinstance(one, str) else one for one in section], variables, where)
+                tasks = [{"role": one} if isinstance(one, str) else one for one in section]
+                yield from faults(tasks, variables, where, folder)
             continue
         is_local = "localhost" in where or "127.0.0.1" in where
+        if is_local and (included := folder / str(entry.get("ansible.builtin.include_tasks", ""))).is_file():
+            yield from faults(yaml.safe_load(included.read_text()), variables, where, folder)
+            continue
         if is_local and (given := entry.get("ansible.builtin.set_fact")):
             # As a fact, null cancels the inventory's value.
             facts |= {name: False if value is None else value for name, value in given.items()}
-        if WITHOUT_CONNECTION & entry.keys():
-            continue
-        missing = [name for name, value in REQUIRED.items() if variables.get(name) != value]
-        if is_local and missing:
-            yield f"{entry.get('name')}: set {', '.join(missing)}"
-        elif not is_local and any(key.startswith("nanny.ops.") and key != ON_THE_HOST for key in entry):
-            yield f"{entry.get('name')}: delegate the task to localhost"
-        elif not is_local and "delegate_to" in entry and variables.get("ansible_connection") == "local":
-            yield f"{entry.get('name')}: the task would run on the controller instead of {where}"
+        if not WITHOUT_CONNECTION & entry.keys():
+            yield from task_faults(entry, variables, where, is_local=is_local)
+
+
+def task_faults(entry: dict[str, Any], variables: dict[str, Any], where: str, *, is_local: bool) -> Iterator[str]:
+    """Yield the fault of one task that uses a connection, if it has one."""
+    missing = [name for name, value in REQUIRED.items() if variables.get(name) != value]
+    if is_local and missing:
+        yield f"{entry.get('name')}: set {', '.join(missing)}"
+    elif not is_local and any(key.startswith("nanny.ops.") and key != ON_THE_HOST for key in entry):
+        yield f"{entry.get('name')}: delegate the task to localhost"
+    elif not is_local and "delegate_to" in entry and variables.get("ansible_connection") == "local":
+        yield f"{entry.get('name')}: the task would run on the controller instead of {where}"
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(ROOT)).rpartition("nanny/")[2])
 def test_tasks_on_the_controller_override_the_inventory(path: Path) -> None:
-    assert list(faults(yaml.safe_load(path.read_text()) or [], {})) == []
+    assert list(faults(yaml.safe_load(path.read_text()) or [], {}, folder=path.parent)) == []
 
 
 @pytest.mark.parametrize(
@@ -91,3 +99,9 @@ def test_tasks_on_the_controller_override_the_inventory(path: Path) -> None:
 )
 def test_the_check_finds_a_forgotten_override(entry: dict[str, Any]) -> None:
     assert len(list(faults([entry], {}))) == 1
+
+
+def test_the_check_reads_the_tasks_that_a_play_on_the_controller_includes(tmp_path: Path) -> None:
+    (tmp_path / "more.yml").write_text("[{name: Copy, ansible.builtin.copy: {}}, {ansible.builtin.debug: {}}]")
+    play = {"hosts": "localhost", "tasks": [{"ansible.builtin.include_tasks": "more.yml"}]}
+    assert [line.partition(":")[0] for line in faults([play], {}, folder=tmp_path)] == ["Copy"]

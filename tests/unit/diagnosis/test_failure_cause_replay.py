@@ -1,5 +1,10 @@
 """The symptoms that the verdict benchmark recorded on real containers name no unrelated update as their cause."""
 
+import importlib
+import json
+import lzma
+
+import msgspec
 import pytest
 
 from benchmarks._verdicts import recordings
@@ -10,10 +15,16 @@ from tests.support.tree import ROOT
 SCENARIOS = {one.name: one for one in load_all() if one.set in TEMPLATE_SETS}
 RECORDINGS = ROOT / "tests/recorded_checks"
 NAMES = sorted(path.name.removesuffix(recordings.CHECKS_SUFFIX) for path in RECORDINGS.iterdir())
+MIGRATION = importlib.import_module("nanny_ops.control.db.migrations.versions.0067_one_stored_shape")
 
 
 def recorded(name: str) -> recordings.RecordedChecks:
-    return recordings.load_checks(RECORDINGS / f"{name}{recordings.CHECKS_SUFFIX}")
+    """Return a recording, converted like stored symptoms if its agent did not yet send ``how_ended``."""
+    found = json.loads(lzma.decompress((RECORDINGS / f"{name}{recordings.CHECKS_SUFFIX}").read_bytes()))
+    for day in found["checks"]:
+        symptoms = day["check"]["regressions"]
+        symptoms[:] = [MIGRATION._with_evidence({"symptom": symptom})["symptom"] for symptom in symptoms]
+    return msgspec.convert(found, recordings.RecordedChecks)
 
 
 def causes(name: str) -> set[tuple[str, str]]:

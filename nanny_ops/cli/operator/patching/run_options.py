@@ -212,7 +212,12 @@ class RunOptions(PolicyOptions):
     ] = None
     max_rollbacks: Annotated[
         Number,
-        _option("Maximum rollbacks of a guest in the search for a faulty update.", ROLLOUT, min=1, max=MAX_ROLLBACKS),
+        _option(
+            "Maximum rollbacks of a guest in the search for a faulty update (8 by default; 1 for 'patch GUEST').",
+            ROLLOUT,
+            min=1,
+            max=MAX_ROLLBACKS,
+        ),
     ] = None
     recheck: Annotated[
         Number,

@@ -18,7 +18,7 @@ from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
 from tests.unit.cli.operator.test_everyday import run
 
-CRON = "patch --all --careful --yes --quiet"
+CRON = "patch --all --yes --quiet"
 
 
 @pytest.fixture

@@ -9,8 +9,7 @@ import pytest
 from nanny_ops.cli.operator.server.certificate import CertificateDirectory
 from nanny_ops.control.admin import backup
 from nanny_ops.control.agents.store import agent_store, metrics_store, policy_store
-from nanny_ops.control.installation.checks import agents as agent_checks
-from nanny_ops.control.installation.checks import certificates, control_plane
+from nanny_ops.control.installation.checks import agents, certificates, control_plane
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.schedules import run as schedule_run
@@ -129,7 +128,7 @@ def test_an_agent_below_the_minimum_is_announced_at_once_with_its_upgrade(home: 
 def test_an_agent_that_is_only_older_than_the_control_plane_is_announced_after_a_week(
     home: Forgotten, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(agent_checks, "__version__", "99.0.0")
+    monkeypatch.setattr(agents, "__version__", "99.0.0")
     home.database.write_now(lambda tx: agent_store.change(tx, home.ids["pve2"], version=f"{MIN_AGENT_TEXT}.0"))
     assert "The fixes of 99.0.0 are missing on" in home.problems()["agents_outdated"].cause
     assert (home.later(minutes=1), home.later(days=8)) == ([], ["agents_outdated"])

@@ -339,10 +339,10 @@ def test_one_of_two_nodes_may_cost_quorum_only_without_ha(
     assert reason in result.reason
 
 
-def test_a_reboot_by_hand_is_stored_as_earlier_releases_seal_it(tmp_path: Path) -> None:
-    assert "after_patch" not in (Stage(tmp_path / "by-hand").directory / "order.json").read_text()
-    after_patch = Stage(tmp_path / "patched", job=replace(GUEST, after_patch=True))
-    assert job_store.read_order(after_patch.directory) == after_patch.job
+@pytest.mark.parametrize("after_patch", [False, True])
+def test_a_stored_reboot_says_whether_it_follows_a_patch(tmp_path: Path, after_patch: bool) -> None:
+    stage = Stage(tmp_path, job=replace(GUEST, after_patch=after_patch))
+    assert job_store.read_order(stage.directory) == stage.job
 
 
 @pytest.mark.parametrize(

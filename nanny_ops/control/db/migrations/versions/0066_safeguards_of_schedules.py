@@ -1,15 +1,17 @@
 """Schedules that install gain the snapshot and the health check, unless their owner has switched those off."""
 
+import logging
 from typing import Any
 
 import sqlalchemy as sa
-import structlog
 from alembic import op
 
 revision = "0066"
 down_revision = "0065"
 branch_labels = None
 depends_on = None
+
+log = logging.getLogger(__name__)
 
 SCHEDULES = sa.table("schedules", sa.column("id", sa.Text), sa.column("name", sa.Text), sa.column("request", sa.JSON))
 MAX_PROBES = 64
@@ -26,7 +28,7 @@ def upgrade() -> None:
         request.pop("halt_on", None)
         if added := [field for field in ("protect", "probes") if field in gains]:
             request["gained"] = added
-            structlog.get_logger().warning("schedule gained safeguards", schedule=name, fields=added)
+            log.warning("The schedule %r has gained these safeguards: %s", name, ", ".join(added))
         execute(sa.update(SCHEDULES).where(SCHEDULES.c.id == key).values(request=request))
 
 

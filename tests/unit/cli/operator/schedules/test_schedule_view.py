@@ -23,7 +23,7 @@ RUN = ScheduleRun(
 )  # fmt: skip
 REPORT = WorkReport(
     id=RUN.id, team_id="t", name="week", started_at=START, title="week: 2 rolled back, 3 patched", severity="failure",
-    lead="", sections=[], targets=[],
+    headline="2 rolled back, 3 patched", lead="", sections=[], targets=[],
 )  # fmt: skip
 
 
@@ -63,6 +63,6 @@ def test_watched_maintenance_says_last_whether_something_needs_attention(
     client.report.return_value = Mock(needs_attention=needs_attention)
     monkeypatch.setattr(maintenance_view, "follow", Mock())
     done = CliRunner().invoke(schedule.app, "run week --watch", catch_exceptions=False)
-    assert done.exit_code == 0
+    assert done.exit_code == (1 if needs_attention else 0)
     assert "Report: nanny-ops report occurrence-1" in done.stdout
     assert done.output.splitlines()[-1].startswith("Something needs attention.") == needs_attention

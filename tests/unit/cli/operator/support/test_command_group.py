@@ -12,6 +12,7 @@ from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.cli.operator.support.command_group import SCREEN, NounCommand
 from nanny_ops.client import Client
+from nanny_ops.control.patching import safeguards
 
 PROGRAM: Any = typer.main.get_command(operator.app)
 
@@ -69,9 +70,11 @@ def test_arguments_that_do_not_fit_are_in_the_whole_help() -> None:
 
 
 def test_the_help_of_a_schedule_has_its_careful_defaults() -> None:
+    run = safeguards.defaults(installs=True).run
+    by_hand = safeguards.defaults(installs=True, by_hand=True).run
     shown = " ".join(CliRunner().invoke(operator.app, ["schedule", "add", "--help-all"]).output.split())
-    assert "With a TIME or --careful, the default is 8." in shown
-    assert "With a TIME or --careful, the default is continue." in shown
+    assert f"faulty update ({run.max_rollbacks} by default; {by_hand.max_rollbacks} for 'patch GUEST')" in shown
+    assert f"after a failure ({run.after_failure} by default)" in shown
 
 
 def test_commands_with_json_also_have_wide() -> None:

@@ -73,7 +73,7 @@ def test_the_refusal_is_wrong_usage() -> None:
     "read",
     [
         lambda: playbook.variables(["a=1", "a=2"], None, {}),
-        lambda: order.run("patch", "pve1", fields=["mode=apply", "mode=dry-run"]),
+        lambda: order.run("reboot", "pve1", fields=["force=true", "force=false"]),
         lambda: parse_ring("10%,bake=1h,bake=2h"),
     ],
 )

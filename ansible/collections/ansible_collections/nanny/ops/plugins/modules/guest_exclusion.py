@@ -11,7 +11,7 @@ module: guest_exclusion
 short_description: Exclude a guest from all patches, or include it again
 version_added: 0.7.0
 description:
-  - No schedule, rollout or batch patches an excluded guest. A running patch is not interrupted.
+  - No schedule or rollout patches an excluded guest. A running patch is not interrupted.
   - The tag C(no-patch) in Proxmox VE excludes a guest too; this module does not change tags.
 author:
   - The authors of nanny-ops (@nanny-ops)

@@ -81,7 +81,7 @@ argument_specs:
             description: "Days to keep the output of scripts after a task has ended; 0 keeps it forever."
             type: int
           operation_retention_days:
-            description: "Days to keep ended tasks and batches, except their audit entries; 0 keeps them forever."
+            description: "Days to keep ended tasks, except their audit entries; 0 keeps them forever."
             type: int
           survey_hours:
             description: >-
@@ -158,7 +158,7 @@ argument_specs:
             type: str
             choices: ["on", "off"]
           patch_rest_failures:
-            description: "Technical failures in a row after which a node is paused: its batch tasks wait."
+            description: "Technical failures in a row after which a node is paused: the tasks of rollouts wait there."
             type: int
           patch_rest_seconds:
             description: "Seconds that a node is paused before one of its tasks is tried."
