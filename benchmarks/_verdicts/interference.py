@@ -51,7 +51,7 @@ def with_second_ring(canary: Guest, trial: Trial, image: Path) -> Result:
     site.await_report(second.vmid)
     ring = f"name={site.lab.cluster.guests[canary.vmid].name}"
     with _once(lambda: canary.does("in_mid_update"), lambda: canary.does("move_tag")) as moved:
-        play_night(second, trial, "--vmid", f"{canary.vmid},{second.vmid}", "--ring", ring)
+        play_night(second, trial, "--guest", f"{canary.vmid},{second.vmid}", "--ring", ring)
     if not moved.is_set():
         raise NotPlayedError(f"the canary never got its image; {trial.note}")
     return morning(second, trial) if canary.does("works") else "broken"

@@ -36,7 +36,7 @@ def with_days(guest: Guest, trial: Trial) -> Result:
         if days_before:
             day.use_before_night(guest, days_before)
         tests = len(mailbox.texts)
-        play_night(guest, trial, "--vmid", str(guest.vmid))
+        play_night(guest, trial, "--guest", str(guest.vmid))
         trial.mails = mailbox.texts
         _wait_until(lambda: len(trial.mails) > tests, MAIL)  # the morning report
         _note_finding(guest, trial)

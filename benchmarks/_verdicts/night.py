@@ -15,7 +15,7 @@ PATIENCE = 30
 
 def with_night(guest: Guest, trial: Trial) -> Result:
     """Let the schedule patch the guest, and grade the morning."""
-    play_night(guest, trial, "--vmid", str(guest.vmid))
+    play_night(guest, trial, "--guest", str(guest.vmid))
     return morning(guest, trial)
 
 

@@ -260,7 +260,12 @@ def schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) -> None
     site.inside("nanny-ops", "schedule", "remove", "all-guests")  # it runs at the time of day of this test
     month = (datetime.now(UTC) + timedelta(days=90)).month  # the window must stay closed
     site.inside("nanny-ops", "window", "add", "once", f"--cron=0 2 1 {month} *", "--duration=2h", "--time-zone=UTC")
-    terms = ("--window=once", f"--vmid={GOOD}", "--apply", "--protect=prefer-snapshot")  # without a backup in its place
+    terms = (
+        "--window=once",
+        f"--guest={GOOD}",
+        "--apply",
+        "--protect=prefer-snapshot",
+    )  # and no backup instead
     site.inside("nanny-ops", "schedule", "add", "web", *terms)
     site.node.must("rm", JOB_TOKEN)
     site.node.must("systemctl", "stop", "nanny-agent-helper")

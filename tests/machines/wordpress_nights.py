@@ -72,7 +72,7 @@ def main(home: Path) -> None:
         mail = ("--mail", "ops@example.com", "--server", f"127.0.0.1:{mailbox.port}", "--security", "none")
         opened.command("notification", "add", "me", *mail).check_returncode()
         day = f"{datetime.now(UTC) + timedelta(days=3):%a}".lower()  # its own window must not open meanwhile
-        terms = ("--vmid", str(guest.vmid), "--recheck", "0")
+        terms = ("--guest", str(guest.vmid), "--recheck", "0")
         opened.command("schedule", "add", "weekly", day, "02:00", *terms).check_returncode()
         nights = [night(opened, guest, mailbox)]
         (home / "seen.json").write_text(json.dumps(nights, indent=2))
