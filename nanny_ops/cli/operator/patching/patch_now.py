@@ -48,9 +48,7 @@ UNATTENDED = frozenset({"rings", "approvers", "window", "until"})
 #: The fields that a dry run keeps: it starts at once, and reboots nothing.
 OF_DRY_RUN = ("name", "select", "exclude", "all")
 Names = Annotated[list[str] | None, typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")]
-Careful = Annotated[
-    bool, typer.Option("--careful", help="Run as a schedule does, with a second health check and report.")
-]
+Careful = Annotated[bool, typer.Option("--careful", help="Run as a schedule does: second health check and report.")]
 Preview = Annotated[bool, typer.Option("--preview", help="Only show the plan; start nothing.")]
 AsHost = Annotated[bool, typer.Option("--host", help=HOST_HELP, rich_help_panel=TARGETS)]
 IgnoreExclusion = Annotated[
@@ -435,7 +433,9 @@ def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: boo
 
 def _worst_code(ended: RolloutTarget, order: PatchOperation | None, fail_on: str) -> int:
     code = _code(ended, order)
-    return max(code, _code_by_verdict(ended, fail_on)) if ended.state == "succeeded" else code
+    # A degraded target counts as failed although its steps have a good outcome, so only its verdict has the cause.
+    is_judged = ended.state == "succeeded" or (ended.state == "failed" and ended.outcome in GOOD)
+    return max(code, _code_by_verdict(ended, fail_on)) if is_judged else code
 
 
 def _code_by_verdict(ended: RolloutTarget, fail_on: str) -> int:

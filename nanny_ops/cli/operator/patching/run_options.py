@@ -228,7 +228,9 @@ class RunOptions(PolicyOptions):
             rich_help_panel=ROLLOUT,
         ),
     ] = None
-    reboot: Annotated[Text, choice(get_args(RebootRule), "When to reboot", rich_help_panel=ROLLOUT)] = None
+    reboot: Annotated[
+        Text, choice(get_args(RebootRule), "When to reboot a guest (if-required by default)", rich_help_panel=ROLLOUT)
+    ] = None
     reboot_timeout: Annotated[Text, _option("Timeout of a reboot; 15m by default.", ROLLOUT, metavar="DURATION")] = None
     service_tag: Annotated[Words, _option("Tags that name a service; 'service-*' by default.", ROLLOUT)] = None
     max_wait: Annotated[

@@ -4,7 +4,15 @@ from collections.abc import Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.support.hints import everyday_task, suggestion, vocabulary
-from nanny_ops.cli.operator.support.hints.typed_line import PROGRAM, arguments_of, options_of, path_of, quoted, shown
+from nanny_ops.cli.operator.support.hints.typed_line import (
+    PROGRAM,
+    arguments_of,
+    label_of,
+    options_of,
+    path_of,
+    quoted,
+    shown,
+)
 
 #: The nouns whose verbs may be commands of their own, as in ``guest reboot web1``.
 MACHINES = frozenset({"guest", "node", "updates", "package", "cve"})
@@ -14,6 +22,8 @@ TAKE_A_TARGET = frozenset({"patch", "reboot", "investigate"})
 OTHER_PROGRAMS = frozenset({"sudo", "apt", "apt-get", "apt-mark", "pct", "qm", "systemctl", "git", PROGRAM})
 #: Verbs that stay with their noun, although they also stand for commands of their own.
 READING = frozenset({"list", "ls", "show", "info", "describe", "status", "search", "find"})
+#: Words after ``update`` that name no target.
+AFTER_UPDATE = READING | {"watch", "cancel"}
 
 
 def for_noun(root: Any, words: Sequence[str]) -> str:
@@ -69,6 +79,8 @@ def _meant(root: Any, words: Sequence[str]) -> list[str]:
     second = vocabulary.noun_for(rest[0], nouns) if rest else ""
     if second and (verb := vocabulary.verb_for(first, _verbs(root, second))):  # 'list guests'
         return [second, verb, *rest[1:]]
+    if first.lower() == "update" and rest and not rest[0].startswith("-") and rest[0] not in AFTER_UPDATE:
+        first = "upgrade"  # without a target it may mean a scan, as in apt
     if command := vocabulary.COMMANDS.get(first.lower()):
         if second in {"", "guest"}:
             return _with_target(root, command, rest[1:] if second else rest)
@@ -111,10 +123,12 @@ def _with_target(root: Any, command: Sequence[str], rest: Sequence[str]) -> list
     if call is None:
         return [*command, *rest]
     found = call.command
-    needed = [argument for argument in arguments_of(found.params) if argument.required]
+    arguments = arguments_of(found.params)
+    needed = [argument for argument in arguments if argument.required]
     if needed and not rest:
         return [*command, "NAME" if command[0] in {"hold", "schedule", "package"} else "GUEST"]
-    if rest and not rest[0].startswith("-") and not needed and "--guest" in options_of(found.params):
+    takes_name = needed or any(label_of(argument) in suggestion.GUEST_ARGUMENTS for argument in arguments)
+    if rest and not rest[0].startswith("-") and not takes_name and "--guest" in options_of(found.params):
         return [*command, "--guest", *rest]
     return [*command, *rest]
 
