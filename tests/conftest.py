@@ -1,6 +1,7 @@
 """What every test may use: a throwaway PostgreSQL server, a browser, labs, and the control plane's app."""
 
 import contextlib
+import functools
 import gc
 import getpass
 import os
@@ -92,6 +93,7 @@ def unknown_losses() -> Iterator[list[str]]:
     unknown: list[str] = []
     announced, ask, no_route = losses.announced, Client.losses, "The fake has no route for losses."
 
+    @functools.wraps(ask)  # a test calls each method of the client by its signature
     def asked(client: Client, request: LossRequest) -> Losses:
         try:
             return ask(client, request)

@@ -11,7 +11,7 @@ from tools.command_reference import commands
 
 #: The last words of the commands that read, and of those that do not. A command with a new one fails a test.
 _READING = """
-    accepted calendar export feeds find history ical list log members plan preview proposals report runs show status
+    accepted calendar export feeds find history ical list log members preview proposals report runs show status
     targets watch whoami
 """
 _OTHER = """

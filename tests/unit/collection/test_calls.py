@@ -23,8 +23,9 @@ NOT_OFFERED = {
     # lxc_id is the guide's name for what vmid says of both kinds; the control plane sets optional_safeguards.
     "place patch": {"lxc_id", "optional_safeguards"},
     "place reboot": {"lxc_id"},
-    "add schedule": {"blackouts"},  # a task with blackouts names a window, whose module compares calendars
-    "change schedule": {"blackouts"},
+    # A task with blackouts names a window, whose module compares calendars. It resets a field by naming its default.
+    "add schedule": {"blackouts", "reset"},
+    "change schedule": {"blackouts", "reset"},
     # A play has its own ways to start a guest, to run steps around the task, to pause and to give up.
     # No person is there whose repair it could wait for.
     "place release upgrade": {"start_stopped", "hooks", "bake_seconds", "expires_at", "wait_for_repair_seconds"},

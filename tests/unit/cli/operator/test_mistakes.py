@@ -104,8 +104,10 @@ def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
 def test_a_hold_is_found_by_its_package(run: Run) -> None:
     first = answer(run, "hold add nginx --reason r")["id"]
     second = answer(run, "hold add nginx --reason r --tag web")["id"]
-    with pytest.raises(Conflict, match=f"{first} .*; nginx --tag web"):
+    with pytest.raises(Conflict, match="has 2 holds") as refused:
         run("hold remove nginx")
+    choices = refused.value.message.partition("Give one of these: ")[2].split("; ")
+    assert sorted(choices) == [f"{first} (r)", "nginx --tag web"]
     assert answer(run, "hold show nginx --tag web")["id"] == second
     run("hold remove nginx --tag web")
     assert [hold["id"] for hold in answer(run, "hold list")] == [first]

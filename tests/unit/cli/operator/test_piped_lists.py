@@ -21,7 +21,7 @@ from tests.support.tree import ROOT
 
 PINNED = ROOT / "tests/golden/lists"
 #: The last words of the reading commands that print one object or a text, unless they have ``--limit``.
-NO_LIST = ("export", "ical", "log", "plan", "preview", "show", "watch", "whoami")
+NO_LIST = ("export", "ical", "log", "preview", "show", "watch", "whoami")
 #: A sentence has one cell, and a named field two.
 MIN_CELLS = 3
 

@@ -98,4 +98,4 @@ def test_a_schedule_gets_rings(typed: Type, fleet: TestClient) -> None:
 def test_a_rollout_in_rings_is_planned_started_and_approved(typed: Type, fleet: TestClient) -> None:
     assert len(typed("reference/rollouts.md", "Rollouts: rings, versions and approvals")) == 3
     (rollout,) = fleet.get("/api/rollouts").json()["items"]
-    assert (rollout["name"], len(rollout["approvals"])) == ("december", 1)
+    assert (rollout["name"], len(rollout["approvals"])) == ("all guests", 1)
