@@ -64,7 +64,7 @@ def test_a_rollout_whose_control_plane_is_rolled_back_repeats_no_step(site: Site
         return sum(len(ring["targets"]) for ring in rings)
 
     until(lambda: planned() == 2, "the inventory", pause=1)
-    key = site.operator.post("/api/rollouts", json=request).raise_for_status().json()["id"]
+    key = site.operator.post("/api/rollouts", json=bare(request)).raise_for_status().json()["id"]
 
     def completed() -> bool:
         return bool(site.operator.get(f"/api/rollouts/{key}").json()["outcome"] == "ok")
