@@ -10,8 +10,7 @@ from tests.fakes.night.guest import LIBRARY
 from tests.fakes.night.hindrance import RELEASE, RUNTIME, TOOL, Hindrance
 from tests.fakes.night.judge import Verdict
 from tests.fakes.night.scenario import Scenario, draw_hindered
-from tests.integration.test_nights import played, verdicts
-from tests.support import careful
+from tests.integration.test_nights import change_policy, played, verdicts
 
 
 def hindered(guest: str, hindrance: Hindrance) -> Scenario:
@@ -54,7 +53,7 @@ def test_the_judge_sees_a_failed_download_that_halts_the_run(monkeypatch: pytest
 
 
 def test_the_judge_sees_half_a_release(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(careful.POLICY, "replace_packages", False)
+    change_policy(monkeypatch, replace_packages=False)
     assert ("wiki", Verdict.TORN) in verdicts(played(hindered("wiki", Hindrance.REPLACEMENT)))
 
 

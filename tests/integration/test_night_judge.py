@@ -17,8 +17,7 @@ from tests.fakes.night.guest import LIBRARY, Harm
 from tests.fakes.night.judge import PROMISE_1, Verdict
 from tests.fakes.night.scenario import Scenario
 from tests.integration.test_night_series import displaced
-from tests.integration.test_nights import change_row, played, verdicts
-from tests.support import careful
+from tests.integration.test_nights import change_policy, change_row, played, verdicts
 
 HARMED = Scenario(guests=("wiki",), harms={"wiki": Harm.SERVICE_FAILS})
 
@@ -38,7 +37,7 @@ def test_without_any_rollback_promise_1_is_broken_whatever_the_report_says(
 
 
 def test_a_snapshot_that_was_never_made_is_no_excuse(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(careful.POLICY, "protect", "none")
+    change_policy(monkeypatch, protect="none")
     assert verdicts(played(HARMED)) == {("wiki", Verdict.DOWN_BESIDE_SNAPSHOT)}
 
 

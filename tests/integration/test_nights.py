@@ -14,6 +14,7 @@ from tests.fakes.night.guest import Harm
 from tests.fakes.night.judge import Verdict
 from tests.fakes.night.play import Played, play
 from tests.fakes.night.scenario import ALL_NIGHT, Fault, Scenario, Trouble, draw
+from tests.support import careful
 
 #: Small clusters play faster. The name server is never the canary, so the other guest is patched first.
 PLAIN, UNDER_HA, WITH_VM = ("wiki", "dns"), ("shop", "dns"), ("erp", "dns")
@@ -53,6 +54,11 @@ def played(scenario: Scenario, *, next_night: bool = False) -> Played:
 
 def verdicts(night: Played) -> set[tuple[str, Verdict]]:
     return {(finding.guest, finding.verdict) for finding in night.findings}
+
+
+def change_policy(monkeypatch: pytest.MonkeyPatch, **fields: object) -> None:
+    schedule = careful.schedule
+    monkeypatch.setattr(careful, "schedule", lambda given: schedule(given | {"policy": fields}))
 
 
 def change_row(monkeypatch: pytest.MonkeyPatch, end: StepEnd, follows: Next) -> None:
