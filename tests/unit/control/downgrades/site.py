@@ -149,7 +149,7 @@ class Node:
                 done += changes
         jobs = [{"service": name, "is_job": True, "packages": ["libssl3"]} for name in self.jobs]
         users = [{"service": "nginx.service", "packages": ["nginx", "libssl3"]}, *jobs]
-        report = {"left": left, "service_updates": users}
+        report = {"left": left, "service_updates": users, "reboot_required": False}
         if self.breaks_at_night and not record["only"]:
             return "unhealthy", done, report | _broken("nginx")
         running = [] if self.breaks_at_night else ["nginx.service"]

@@ -13,7 +13,7 @@ import httpx
 import pytest
 from typer.testing import Result
 
-from nanny_ops.cli.operator.patching import exclusion_prompt
+from nanny_ops.cli.operator.patching import exclusion_prompt, patch_wait
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.cli.operator.support.announcing_client import AnnouncingClient
 from nanny_ops.cli.terminal import layout
@@ -60,12 +60,12 @@ class Admin:
         event = [one for one in events if one.kind == kind][-1]
         return self.node.write(lambda tx: message.of_event(tx, event, event.payload["record"], "")).body
 
-    def follow(self, text: str, word: str) -> Result:
+    def follow(self, text: str, word: str, exit_code: int = 0) -> Result:
         """Type the first command of a text that matches, and agree to its questions."""
         lines = [line for line in map("".join, COMMAND.findall(text)) if re.search(word, line)]
         assert lines, text
         done = typed(lines[0], "y\ny\n")
-        assert done.exit_code == 0, (text, done.output, done.exception)
+        assert done.exit_code == exit_code, (text, done.output, done.exception)
         return done
 
     @property
@@ -308,7 +308,7 @@ def test_a_printed_command_has_its_effect(
 ) -> None:
     happen(admin)
     assert admin.state == before
-    admin.follow(admin.read(kind), word)
+    admin.follow(admin.read(kind), word, 0 if after == "works" else patch_wait.WARNED)
     assert (admin.old, admin.state) == (old, after)
 
 

@@ -104,13 +104,14 @@ def test_overview_warns_of_an_unprotected_patch(console: TestClient, fleet: Test
     rollout, (task,) = run_tasks.start(fleet, body)
     key = task["id"]
     fleet.post(f"/api/operations/{key}/ack", json={"state": "running"}).raise_for_status()
-    Reporter(fleet).finish(key, "curl", report={"protection": {"why_not": "No token."}})
+    checked = {"probes": [{"name": "services", "healthy": True}], "watch": {"result": "healthy"}}
+    Reporter(fleet).finish(key, "curl", report={"protection": {"why_not": "No token."}, **checked})
     assert fleet.get(f"/api/patches/{key}").json()["reason"] == "Patched without a snapshot or backup: No token."
     run_tasks.advance(fleet)
     assert fleet.get(f"/api/rollouts/{rollout}/targets").json()["items"][0]["unprotected"] == "No token."
     said = "web1: patched without a snapshot</a>"
     assert said in console.get("/console").text
-    for path in ("orders", f"orders/{key}"):
+    for path in (f"rollouts/{rollout}", "orders", f"orders/{key}"):
         assert ">patched without a snapshot<" in console.get(f"/console/{path}").text
 
 
@@ -159,7 +160,7 @@ def test_the_main_button_omits_a_guest_that_its_schedule_leaves_out(console: Tes
     assert "Dry run for 1 guest<" in page
     assert 'name="without_unpatched"' in page
     submit(console, "/console", "/console/dry-runs?updates=security", everything="true", without_unpatched="true")
-    (rollout,) = fleet.get("/api/rollouts").json()["items"]
+    (rollout,) = [one for one in fleet.get("/api/rollouts").json()["items"] if not one["schedule_id"]]
     assert rollout["request"]["select"]["guest_ids"] == ["guest-101"]
 
 
