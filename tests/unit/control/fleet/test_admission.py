@@ -10,11 +10,13 @@ import pytest
 from fastapi.testclient import TestClient
 from sqlalchemy import delete
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.core import tokens
 from nanny_ops.control.fleet import node_claim
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.orders import relocation
 from nanny_ops.protocol.agents.enrollment import RegisterWithToken
+from nanny_ops.protocol.agents.version import MIN_AGENT_TEXT
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import stamp
 from tests.support import released_requests, run_tasks
@@ -159,6 +161,9 @@ def test_a_token_for_a_day_admits_a_listed_node_without_an_agent_all_day(home: C
     third = enrol_as_released(home, "pve3", seconds)
     home.tell(third, "pve3")
     assert home.waits(third) == ""
+    plan = home.api.post("/api/rollouts/plan", json={"policy": {"mode": "apply"}, "select": {"vmids": [901, 903]}})
+    assert "The agent on pve3 is outdated" in plan.text
+    home.database.write_now(lambda tx: agent_store.change(tx, third, version=MIN_AGENT_TEXT))
     order = patch_as_released(home)
     assert order["status"] == "pending"
     assert order["agent_id"] == third
