@@ -208,10 +208,11 @@ def watch_to_end(client: Client, order: Order, *, as_json: bool, done: str = "")
     With ``done``, which is the line for a success, its changes of status are not shown.
     """
     follow_order(client, order, as_json=as_json, with_output=not done)
-    _show_end(client.order(order.id), done, as_json=as_json)
+    show_end(client.order(order.id), done, as_json=as_json)
 
 
-def _show_end(order: Order, done: str, *, as_json: bool) -> None:
+def show_end(order: Order, done: str, *, as_json: bool) -> None:
+    """Print how an order ended, and exit with 1 unless it succeeded."""
     if as_json:
         typer.echo(json.dumps({"event": END, "id": order.id, "order": asdict(order)}))
     elif done and order.outcome == Outcome.OK:

@@ -44,7 +44,7 @@ def watch_task(task: order.OrderId, as_json: AsJson = False) -> None:
     # The lists of this noun start faster without these.
     from nanny_ops.cli.operator.investigations import investigation
     from nanny_ops.cli.operator.maintenance import maintenance_view
-    from nanny_ops.cli.operator.patching import rollout_view
+    from nanny_ops.cli.operator.patching import patch_view, rollout_view
     from nanny_ops.cli.operator.playbooks import playbook
 
     with connect() as client:
@@ -59,6 +59,10 @@ def watch_task(task: order.OrderId, as_json: AsJson = False) -> None:
                 rollout_view.follow(client, client.rollout(found.id), as_json=as_json)
             case "maintenance":
                 maintenance_view.follow(client, found.id, as_json=as_json)
+            case "patch" if not as_json:
+                order.follow_order(client, found, as_json=False)
+                patch_view.show_order(client.patch(found.id), as_json=False)
+                order.show_end(client.order(found.id), "", as_json=False)
             case _:
                 order.watch_to_end(client, found, as_json=as_json)
 
