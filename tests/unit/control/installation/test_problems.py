@@ -184,7 +184,7 @@ def test_a_schedule_whose_rule_has_run_out(home: Forgotten) -> None:
 
 
 def test_a_run_whose_guests_are_gone_says_how_to_select_others(home: Forgotten) -> None:
-    home.run("schedule add weekly sat 02:00 --time-zone UTC --vmid 901")
+    home.run("schedule add weekly sun 02:00 --time-zone UTC --guest 901")
     del home.guests[901]
     home.live()
     reason = home.api.post("/api/schedules/weekly/run").text
