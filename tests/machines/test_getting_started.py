@@ -260,12 +260,7 @@ def schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) -> None
     site.inside("nanny-ops", "schedule", "remove", "all-guests")  # it runs at the time of day of this test
     month = (datetime.now(UTC) + timedelta(days=90)).month  # the window must stay closed
     site.inside("nanny-ops", "window", "add", "once", f"--cron=0 2 1 {month} *", "--duration=2h", "--time-zone=UTC")
-    terms = (
-        "--window=once",
-        f"--guest={GOOD}",
-        "--apply",
-        "--protect=prefer-snapshot",
-    )  # and no backup instead
+    terms = ("--window=once", f"--guest={GOOD}", "--apply", "--protect=prefer-snapshot")
     site.inside("nanny-ops", "schedule", "add", "web", *terms)
     site.node.must("rm", JOB_TOKEN)
     site.node.must("systemctl", "stop", "nanny-agent-helper")
