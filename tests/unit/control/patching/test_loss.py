@@ -32,15 +32,17 @@ def site(database: Database, now: datetime) -> Iterator[Site]:
         yield Site(database, now, hook)
 
 
-def test_rollout_reports_a_lost_service_even_after_the_reboot(
+def test_rollout_counts_a_lost_service_as_a_failure_and_omits_the_reboot(
     night: ScheduledFleet, capsys: pytest.CaptureFixture[str]
 ) -> None:
     night.machines["web1"].service_changes = [ServiceChange(**RENAMED)]
     night.machines["web2"].service_changes = [ServiceChange(**GONE)]
-    key = night.start(policy={"mode": "apply"}, reboot="always")
+    key = night.start(policy={"mode": "apply"}, reboot="always", rings=[{"name": "all", "max_failures": 1}])
     night.run()
     rollout, targets = night.get(key), night.targets(key)
-    assert (rollout.outcome, rollout.lost, rollout.reason) == ("ok", 1, "3 succeeded. Lost a service: web2.")
+    assert (rollout.outcome, rollout.lost) == ("partial", 1)
+    assert rollout.reason == "2 succeeded, 1 failed. Lost a service: web2."
+    assert ["reboot" in target.orders for target in targets.values()] == [True, False, True]
     assert [target.lost for target in targets.values()] == ["", LOST, ""]
     rollout_view.show_targets(rollout, [targets["web2"]])
     assert "degraded by a failed service" in capsys.readouterr().out
@@ -55,12 +57,12 @@ def test_lost_service_is_a_failure_that_needs_attention_in_the_digest(site: Site
     patch, rollout, digest = site.queued()
     assert {item["severity"] for item in (patch, rollout, digest)} == {"failure"}
     assert patch["title"] == "web2 on pve1: updated, but a service failed"
-    assert digest["title"] == 'Patch run "web": 1 guest needs repair; 1 guest updated'
+    assert digest["title"] == 'Patch run "web" halted: 1 guest needs repair; 1 guest updated'
     assert "NEEDS ATTENTION\n- web2 (CT 101 on pve1): degraded by a failed service\n" in digest["body"]
     assert f"\n  Failure:    {GONE['text']}\n" in digest["body"]
     assert f"changed since the patch: {RENAMED['text']}" in digest["body"]
     assert digest["data"]["counts"] == {"succeeded": 1, "lost a service": 1}
-    assert night.runs()[0].result == "ok, 1 degraded by a failed service"
+    assert night.runs()[0].result == "halted, 1 degraded by a failed service"
 
 
 def test_lost_service_is_shown_by_api_console_cli_and_collection(
@@ -90,13 +92,15 @@ def test_lost_service_is_shown_by_api_console_cli_and_collection(
     assert [patch_wait.code_by_verdict(ordered.verdict, level) for level in ("", "degraded", "warning")] == [0, 18, 18]
 
     module, plane = Mock(params={"output": False, "wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
-    plane.ask.return_value = {"state": "completed", "request": {}, "outcome": "ok", "lost": 2}
     plane.every.return_value = [{"name": "other", "agent_id": "far"}, {"name": "shop", "agent_id": order["agent_id"]}]
+    plane.ask.side_effect = lambda kind, **_: fleet.get(f"/api/{kind}s/{rollout}").raise_for_status().json()
     order_module._to_result(module, plane, order, known=False)
-    rollout_module._wait(module, plane, {"rollout": {"id": "r"}})
+    rollout_module._wait(module, plane, {"rollout": {"id": rollout}})
     assert [call.args[0] for call in module.warn.call_args_list] == [
         f"Failure after the patch: {GONE['text']}.",
-        "The target shop needs repair; run 'nanny-ops status'.",
-        "Targets with a failed service after the patch: 2.",
+        "Targets with a failed service after the patch: 1.",
+        "Targets that need repair: web1.",
     ]
-    module.fail_json.assert_not_called()
+    of_order, of_rollout = (call.kwargs["msg"] for call in module.fail_json.call_args_list)
+    assert of_order.endswith("The target shop needs attention; run 'nanny-ops status'.")
+    assert GONE["text"] in of_rollout
