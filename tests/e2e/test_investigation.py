@@ -163,5 +163,6 @@ def test_an_approved_patch_runs_once_although_both_sides_are_killed_between_step
     assert ended(site, f"/api/investigations/{check}")["outcome"] == "ok", site.logs()
     order_id = site.operator.get(address).json()["actions"][0]["order_id"]
     assert ended(site, f"/api/orders/{order_id}")["outcome"] == "ok"
-    assert [order["id"] for order in site.rows("/api/orders", kind="patch")] == [order_id]
+    assert [order["id"] for order in site.rows("/api/rollouts")] == [order_id]
+    assert [order["outcome"] for order in site.rows("/api/patches", mode="apply")] == ["ok"]
     assert site.inside(site.post.vmid, "dpkg-query", "-W", "nanny-demo-web").stdout.split()[1] == b"1.1-1"
