@@ -10,8 +10,12 @@ import yaml
 from tests.support.tree import ROOT
 
 COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
-#: The option's own declaration and help; a node, which can have no snapshot; a sentence that says what it lacks.
-EXEMPT = re.compile(r"--apply/|--apply / |node patch|--dry-run|--careful.*--apply|--apply` without `--careful")
+#: The option's own declaration and help; a node, which can have no snapshot; a sentence that says what it lacks;
+#: a schedule that only scans, which gets the safeguards with the option.
+EXEMPT = re.compile(
+    r"--apply/|--apply / |node patch|--dry-run|--careful.*--apply|--apply` without `--careful"
+    r"|schedule change NAME --apply"
+)
 #: These are about nodes only.
 MAINTENANCE = re.compile(r"maintenance|reference/commands")
 #: These only read what was typed, and answer a '--yes' beside the option.
