@@ -44,7 +44,7 @@ NEW_FLAG = {
     "nanny_ops/protocol/patch_order.py": (
         "    dist_upgrade: ",
         """    trim: Annotated[bool, Option(
-        feature=REHEARSAL, words=("updates", "disks are trimmed"), help="Trim."
+        words=("updates", "disks are trimmed"), help="Trim."
     )] = False\n""",
     ),
     "nanny_ops/machine/interface/plan.py": ("    protect: ", "    trim: bool = False\n"),
@@ -55,8 +55,7 @@ USE_OF_FLAG = """
 import sys
 sys.path.insert(0, "ansible/collections")
 from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS
-from nanny_ops.cli.operator.schedules.schedule_option import given_terms
-from nanny_ops.control.patching import options
+from nanny_ops.cli.operator.patching.run_options import to_terms
 from nanny_ops.control.rollouts.plan import Plan
 from nanny_ops.machine.interface.plan import FROM_ORDER
 from nanny_ops.protocol.logic import schedule_words
@@ -64,9 +63,8 @@ from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.schedule import ScheduleRequest
 
-policy = PatchTerms(mode="apply", **given_terms({"trim": True})["policy"])
+policy = PatchTerms(mode="apply", **to_terms({"trim": True})["policy"])
 assert "disks are trimmed" in schedule_words.settings(ScheduleRequest(name="", window="", policy=policy))["updates"]
-assert options.needed(policy, "lxc:100")
 assert "trim" in FROM_ORDER
 assert "trim" in CALLS["place patch"].sends
 print(Plan(RolloutRequest(policy=PatchTerms(mode="apply")), [], [], []).digest())
