@@ -217,7 +217,7 @@ def mcp_tool(site: Site) -> None:
 @pytest.mark.parametrize("start", WAYS, ids=lambda start: start.__name__)
 def test_a_harmful_update_without_any_option_leaves_a_working_guest(site: Site, start: Way) -> None:
     def patches() -> list[dict[str, Any]]:
-        return site.stage.get("/api/patches", mode="apply", target=f"lxc:{WEB}")["items"]
+        return site.stage.get("/api/patches", mode="apply", vmid=str(WEB))["items"]
 
     start(site)
     site.stage.wait("the patch", lambda: (found := patches()) and all(one["status"] in ENDED for one in found))
