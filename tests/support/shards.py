@@ -143,7 +143,7 @@ SHARDS = (
     Shard("vm-kernel", files=_tests("machines", "vm_kernel"), processes=1),
     Shard("ansible-manual", files=_tests("machines", "ansible_manual"), processes=1),
     Shard("kernel-trial", files=_tests("machines", "kernel_trial"), processes=1),
-    Shard("automation", files=_tests("e2e", "automation"), processes=1),
+    Shard("automation", files=_tests("e2e", "automation", "entry_points"), processes=1),
     Shard(
         "downgrades",
         files=(

@@ -57,6 +57,9 @@ PROMISES = {
         "tests/e2e/releases/test_rehearsal.py"
         "::test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updates_in_the_same_run"
     ),
+    "a patch without any option leaves a working guest": (
+        "tests/e2e/test_entry_points.py::test_a_harmful_update_without_any_option_leaves_a_working_guest[command]"
+    ),
     "a guest is patched in the console": "tests/e2e/test_console.py::test_review_a_dry_run_and_watch_the_patch",
 }
 #: The patch and the rollback of a real container that ``./run test`` has as root.
