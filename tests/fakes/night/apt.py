@@ -276,12 +276,18 @@ class Apt:
             if guest.booted_with[KERNEL] != versions[KERNEL]:
                 why.append(f"the running kernel is {guest.booted_with[KERNEL]}, the next boot uses {versions[KERNEL]}")
         self._note("reboot", required=bool(why), why=why)
-        if guest.disk.pins:
-            self._note("pin_file")
-        for name, version in guest.disk.pins:
-            self._note("pinned", name=name, version=version)
+        self._report_pins()
         if self._has("inventory"):
             self._report_inventory()
+
+    def _report_pins(self) -> None:
+        disk = self.guest.disk
+        if disk.pins or disk.holds:
+            self._note("pin_file")
+        for name, version in disk.pins:
+            self._note("pinned", name=name, version=version)
+        for pattern in disk.holds:
+            self._note("hold", pattern=pattern, state="pinned")
 
     def _is_reboot_certain(self) -> bool:
         booted, versions = self.guest.booted_with, self.guest.disk.versions

@@ -84,6 +84,8 @@ class Disk:
     configured: dict[str, str] = field(default_factory=dict)
     #: The names and versions in the pin file.
     pins: list[tuple[str, str]] = field(default_factory=list)
+    #: The patterns of the holds in that file.
+    holds: list[str] = field(default_factory=list)
 
 
 @dataclass

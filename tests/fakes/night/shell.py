@@ -88,10 +88,15 @@ class Shell:
 
     def _set_pins(self, arguments: list[str]) -> ProcessResult:
         disk, entries = self.guest.disk, [argument.split("=") for argument in arguments]
+        if arguments[:1] == ["holds"]:
+            holds = [entry for entry in entries if entry[0] in {"hold", "keep-hold"}]
+            disk.holds = [pattern for kind, pattern in holds if kind == "hold" or pattern in disk.holds]
+            entries = [entry for entry in entries[1:] if entry not in holds]
         disk.pins = [
             (name, version) for kind, name, version in entries if kind == "add" or (name, version) in disk.pins
         ]
-        return done(0, "".join(f"{name} {version}\n" for name, version in disk.pins))
+        lines = [f"{name} {version}\n" for name, version in disk.pins]
+        return done(0, "".join([*lines, *(f"hold {pattern} pinned\n" for pattern in disk.holds)]))
 
     def _program(self, words: list[str]) -> ProcessResult | None:
         guest = self.guest
