@@ -40,9 +40,11 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import scripts
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching import safeguards
 from nanny_ops.machine.launch import integrity
 from nanny_ops.machine.procedure.snapshot_record import Record, Records
 from nanny_ops.protocol.operation import ENDED, Status
+from nanny_ops.protocol.probe import Probe
 from tests.fakes.life import never
 from tests.fakes.virtual_time import BEGINNING, VirtualClock, VirtualLoop, play
 from tests.integration.faults.guest_room import Room
@@ -422,6 +424,12 @@ def cast() -> Iterator[Cast]:
 def signatures_checked_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """Start OpenSSL once for each signature: that of the script is the same in all plays."""
     monkeypatch.setattr(integrity, "verify", functools.cache(integrity.verify))
+
+
+@pytest.fixture(autouse=True)
+def only_the_unit_is_probed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Add no health check to the probe: these guests cannot answer it, and its steps would take most of the kills."""
+    monkeypatch.setattr(safeguards, "HEALTH_CHECK", Probe(kind="unit", unit=UNIT["unit"]))
 
 
 @pytest.mark.rows("F2", "F15")
