@@ -48,7 +48,7 @@ def test_plan_halt_and_resume(server: Server, operator: httpx.Client, cluster: S
         return result.stdout
 
     assert run("blade1").split()[-4:] == ["100", "blade1", "live", "blade2"]
-    for line in ("blade1 --dry-run", "plan blade1"):
+    for line in ("blade1 --dry-run", "blade1"):
         plan = " ".join(run(f"{line} --kernel-trial --parallel 3").split())
         assert "trial boot" in plan
         assert "'nanny-ops node patch run blade1 --kernel-trial --parallel 3 --apply' runs it." in plan

@@ -31,7 +31,9 @@ def upgrade() -> None:
     connection, tables = op.get_bind(), sa.MetaData()
     names = ("patch_batches", "operations", "rollouts", "rollout_targets", "agents", "notification_targets")
     batches, operations, rollouts, targets, agents, subscribers = (_table(tables, name) for name in names)
-    scopes = {row.id: row.cluster_pk or row.id for row in connection.execute(sa.select(agents.c["id", "cluster_pk"]))}
+    scopes = {
+        row.id: row.cluster_pk or row.id for row in connection.execute(sa.select(agents.c.id, agents.c.cluster_pk))
+    }
     for batch in connection.execute(sa.select(batches)).all():
         own = sa.select(operations).where(operations.c.batch_id == batch.id)
         tasks = connection.execute(own.order_by(operations.c.created_at, operations.c.id)).all()
@@ -42,7 +44,7 @@ def upgrade() -> None:
             connection.execute(targets.insert(), rows)
     has_ended = operations.c.batch_id.in_(sa.select(batches.c.id)) & operations.c.status.not_in(OPEN)
     connection.execute(operations.update().where(has_ended).values(parent_id=operations.c.batch_id))
-    for key, patterns in connection.execute(sa.select(subscribers.c["id", "events"])).all():
+    for key, patterns in connection.execute(sa.select(subscribers.c.id, subscribers.c.events)).all():
         if (events := _events(patterns)) != patterns:
             connection.execute(subscribers.update().where(subscribers.c.id == key).values(events=events))
     op.drop_index(op.f("ix_operations_batch_id"), table_name="operations")
