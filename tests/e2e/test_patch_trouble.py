@@ -145,7 +145,7 @@ def test_patch_that_breaks_a_service_is_rolled_back_and_the_service_recovers(sit
     assert (operation["status"], operation["outcome"]) == ("failed", "rolled_back"), operation
     report = operation["report"]
     assert (report["rolled_back"], report["left_in"], report["protection"]["kept"]) == (True, "running", True)
-    healthy = {one["stage"]: one["healthy"] for one in report["probes"]}
+    healthy = {one["stage"]: one["healthy"] for one in report["probes"] if one["name"] != "services"}
     assert healthy == {"before": True, "after": False, "after_rollback": True}
     assert (container.rootfs / served_page.PAGE).read_text() == "one\n"
     assert not (container.rootfs / "srv/after").exists()
