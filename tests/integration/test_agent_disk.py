@@ -22,6 +22,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.fakes.control_plane import URL, FakeControlPlane, patch_record
 from tests.fakes.machine_client import FakeMachineClient
+from tests.fakes.policies import OWN_SCRIPTS
 from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small file system needs root")
@@ -80,7 +81,10 @@ class Life:
 
     def __init__(self, disk: Path) -> None:
         self.plane, self.machine = FakeControlPlane(), FakeMachineClient(disk.parent)
-        self.settings = load({"url": URL, "state_dir": str(disk / "state")}, {}, disk / "none.toml")
+        policy = disk.parent / "policy.toml"
+        policy.write_text(OWN_SCRIPTS)
+        given = {"url": URL, "state_dir": str(disk / "state"), "policy_file": str(policy)}
+        self.settings = load(given, {}, disk / "none.toml")
         later = stamp(now() + timedelta(hours=1))
         TokenStore(self.settings.token_path).save(
             TokenFile(access_token="a", refresh_token="r", token_type="Bearer", expires_at=later, agent_id="agent-1")

@@ -290,13 +290,13 @@ def test_ctrl_c_stops_watching_without_cancelling_the_order(
         finally:
             left.kill()
             left.wait(TIME_LIMIT)
-    assert f"nanny-ops patch cancel {placed}" in (tmp_path / "said").read_text()
+    assert f"nanny-ops task cancel {placed}" in (tmp_path / "said").read_text()
     assert operator.get(f"/api/patches/{placed}").json()["status"] == "running"
     deliver(agent, placed, b"Setting up bash (5.2) ...\n", report={"steps": STEPS}).raise_for_status()
     done = subprocess.run([*words, "--json"], env=env, capture_output=True, check=True, timeout=TIME_LIMIT)
     lines = [json.loads(line) for line in done.stdout.splitlines()]
     assert [line["event"] for line in lines[-2:]] == ["status", "end"]
-    assert lines[-1]["operation"]["status"] == "completed"
+    assert lines[-1]["order"]["status"] == "completed"
 
 
 def _resident(server: Server) -> int:

@@ -89,12 +89,12 @@ def test_options_that_do_not_go_together_are_refused(options: str) -> None:
     assert type(run(f"patch {options}").exception) is SettingsError
 
 
-def test_a_named_guest_that_was_rolled_back_gets_the_other_updates_and_fails_the_command(sim: TroubledFleet) -> None:
+def test_a_named_guest_is_rolled_back_only_once_and_fails_the_command(sim: TroubledFleet) -> None:
     sim.publish("libssl")
     sim.publish("shop-app", breaks=("shop",))
     done = run("patch shop --yes")
-    assert (done.exit_code, sim.begun("apply")) == (14, ["shop", "shop"]), done.output
-    assert "rolled back, then updated" in done.stdout
+    assert (done.exit_code, sim.begun("apply")) == (14, ["shop"]), done.output
+    assert "libssl" in done.stdout.partition("Pending:")[2]
     assert "shop-app" in done.stdout.partition("Held:")[2]
 
 

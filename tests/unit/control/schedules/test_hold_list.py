@@ -237,6 +237,9 @@ def test_without_a_schedule_the_suspect_is_held_too(sim: PackagedFleet, fleet: T
     shown = console.get(form)
     assert 'name="include_held" value="cart"' in shown.text
     assert "It would get what was rolled back" not in shown.text
+    assert "Install the 2 other updates" in console.get(str(waiting.url)).text
+    submit(console, form, form)
+    sim.run(900)
     assert sim.pending()["shop"] == ["cart"]
     assert "other updates" not in console.get(str(waiting.url)).text
 
