@@ -12,6 +12,7 @@ class _Form(HTMLParser):
     def __init__(self, action: str) -> None:
         super().__init__()
         self.action, self.inside, self.select = action, False, ""
+        self.text_areas: set[str] = set()
         self.fields: dict[str, Any] = {}
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
@@ -20,6 +21,8 @@ class _Form(HTMLParser):
             self.inside = given["action"] == self.action
         elif not self.inside or given.get("type") == "hidden":
             return
+        elif tag == "textarea":
+            self.text_areas.add(given["name"])
         elif tag == "select":
             self.select = given["name"]
         elif tag == "option" and ("selected" in given or self.select not in self.fields):
@@ -67,7 +70,7 @@ def press(console: TestClient, page: str, label: str, /, **entered: Any) -> Any:
     form.feed(markup)
     sent = re.findall(r'type="hidden" name="([^"]+)" value="([^"]*)"', markup)
     sent += re.findall(r'name="([^"]+)" value="([^"]*)"', button.search(markup)[1])
-    assert entered.keys() <= form.fields.keys(), list(form.fields)
+    assert entered.keys() <= form.fields.keys() | form.text_areas, list(form.fields)
     answer = console.post(
         form.action, data={name: html.unescape(value) for name, value in sent} | form.fields | entered
     )
