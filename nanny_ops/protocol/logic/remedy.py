@@ -1,0 +1,117 @@
+"""The next remedy for a guest that an update has broken: one answer, for the job, the rollout and the plan.
+
+A downgrade keeps the guest's data, so it comes first. A rollback discards the writes since the snapshot, so it is the
+last resort, happens at most once, and only if the state that it discards can be kept.
+"""
+
+from collections.abc import Collection
+from dataclasses import dataclass
+from enum import StrEnum, auto
+from typing import NamedTuple
+
+
+class Remedy(StrEnum):
+    """What is done next."""
+
+    DOWNGRADE_SUSPECTS = auto()
+    DOWNGRADE_OTHERS = auto()
+    #: Reinstall the harmless updates. The control plane does this; the job does the other remedies.
+    BISECT = auto()
+    ROLL_BACK = auto()
+    #: Leave the broken guest as it is, and notify the admin.
+    ALERT = auto()
+    #: The guest works, and nothing is left to do.
+    NONE = auto()
+
+
+class Reason(StrEnum):
+    """Why a remedy was chosen."""
+
+    KEEPS_DATA = auto()
+    REPAIRED = auto()
+    SWITCHED_OFF = auto()
+    # Why a guest is rolled back instead of downgraded:
+    NOT_RUNNING = auto()
+    MIGRATED = auto()
+    NO_DOWNGRADE = auto()
+    INEFFECTIVE = auto()
+    # Why it is not rolled back either:
+    ROLLED_BACK_BEFORE = auto()
+    NO_SNAPSHOT = auto()
+    OUTSIDE_CHANGES = auto()
+    SHARED_VOLUME = auto()
+    STATE_NOT_KEPT = auto()
+
+
+class Choice(NamedTuple):
+    """A remedy and its reason."""
+
+    remedy: Remedy
+    reason: Reason
+
+
+@dataclass(frozen=True, kw_only=True)
+class Facts:
+    """What is known of a guest after its patch, or after the last remedy."""
+
+    #: False for a node, and for ``rollback: never``.
+    is_allowed: bool = True
+    works: bool = False
+    is_running: bool = True
+    #: The numbers of suspected updates and of other updates that a downgrade can undo.
+    suspects: int = 0
+    others: int = 0
+    #: Whether there is a sign that an update has converted data, which the previous version might destroy.
+    has_migrated: bool = False
+    #: Whether the state before a downgrade can be kept; no sign of a migration is complete.
+    can_protect_downgrade: bool = True
+    has_snapshot: bool = False
+    #: Whether the update has changed something that the snapshot does not cover.
+    has_outside_changes: bool = False
+    #: Whether another guest, or a storage of the cluster, uses one of the volumes.
+    shares_volume: bool = False
+    #: Whether the state that a rollback discards can be kept.
+    can_keep_state: bool = True
+
+
+def choose(facts: Facts, tried: Collection[Remedy] = ()) -> Choice:
+    """Return the next remedy, given those that this run has already tried on the guest."""
+    if facts.works:
+        return Choice(Remedy.BISECT if _may_bisect(facts, tried) else Remedy.NONE, Reason.REPAIRED)
+    if not facts.is_allowed:
+        return Choice(Remedy.ALERT, Reason.SWITCHED_OFF)
+    if Remedy.ROLL_BACK in tried:
+        return Choice(Remedy.ALERT, Reason.ROLLED_BACK_BEFORE)
+    if (why := _why_no_downgrade(facts, tried)) is None:
+        is_first = facts.suspects > 0 and not {Remedy.DOWNGRADE_SUSPECTS, Remedy.DOWNGRADE_OTHERS} & {*tried}
+        return Choice(Remedy.DOWNGRADE_SUSPECTS if is_first else Remedy.DOWNGRADE_OTHERS, Reason.KEEPS_DATA)
+    if obstacle := _why_no_rollback(facts):
+        return Choice(Remedy.ALERT, obstacle)
+    return Choice(Remedy.ROLL_BACK, why)
+
+
+def _may_bisect(facts: Facts, tried: Collection[Remedy]) -> bool:
+    """Return whether downgrades have repaired the guest, and may have removed harmless updates too."""
+    undone = facts.suspects * (Remedy.DOWNGRADE_SUSPECTS in tried) + facts.others * (Remedy.DOWNGRADE_OTHERS in tried)
+    return undone > 1 and Remedy.ROLL_BACK not in tried and Remedy.BISECT not in tried
+
+
+def _why_no_downgrade(facts: Facts, tried: Collection[Remedy]) -> Reason | None:
+    if not facts.is_running:
+        return Reason.NOT_RUNNING
+    if facts.has_migrated:
+        return Reason.MIGRATED
+    if not facts.can_protect_downgrade or not (facts.suspects or facts.others):
+        return Reason.NO_DOWNGRADE
+    has_tried_all = Remedy.DOWNGRADE_OTHERS in tried or (Remedy.DOWNGRADE_SUSPECTS in tried and not facts.others)
+    return Reason.INEFFECTIVE if has_tried_all else None
+
+
+def _why_no_rollback(facts: Facts) -> Reason | None:
+    if not facts.has_snapshot:
+        return Reason.NO_SNAPSHOT
+    if facts.has_outside_changes:
+        return Reason.OUTSIDE_CHANGES
+    if facts.shares_volume:
+        return Reason.SHARED_VOLUME
+    return None if facts.can_keep_state else Reason.STATE_NOT_KEPT
