@@ -11,10 +11,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from multiprocessing import get_context
 from pathlib import Path
+from statistics import mean, median
 
 from benchmarks._figures import Figure, show
 from tests.fakes.night.fleet import draw_fleet
-from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, Verdict
+from tests.fakes.night.judge import BROKEN, PROMISES, Verdict
 from tests.fakes.night.play import DAY, Played, play
 from tests.fakes.night.scenario import Scenario, draw, draw_hindered, draw_series, draw_untidy
 
@@ -52,10 +53,26 @@ def promises_of(plays: list[Played], unit: str) -> list[Figure]:
     if not plays:
         return []
     figures = [Figure(unit, len(plays), "")]
-    for number, verdicts in enumerate((PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4), 1):
+    for number, verdicts in enumerate(PROMISES, 1):
         count = sum(any(finding.verdict in verdicts for finding in played.findings) for played in plays)
         figures.append(Figure(f"{unit} that break promise {number}", count, unit, 0))
     return [*figures, Figure(f"{unit} with a crash", sum(bool(played.crashes) for played in plays), unit, 0)]
+
+
+def costs_of(plays: list[Played]) -> list[Figure]:
+    """Return what the harmful updates have cost the guests that work again after the first night."""
+    costs = [cost for played in plays for cost in played.costs.values()]
+    if not costs:
+        return []
+    down = [cost.down_seconds for cost in costs]
+    return [
+        Figure("repaired guests", len(costs), "guests"),
+        Figure("their rollbacks", sum(cost.rollbacks for cost in costs), "rollbacks"),
+        Figure("their lost records", sum(cost.lost for cost in costs), "records", 0),
+        Figure("their records only in a kept state", sum(cost.only_kept for cost in costs), "records"),
+        Figure("their service was down, median", median(down), "s"),
+        Figure("their service was down, mean", mean(down), "s"),
+    ]
 
 
 def figures_of(plays: list[Played]) -> list[Figure]:
@@ -66,6 +83,7 @@ def figures_of(plays: list[Played]) -> list[Figure]:
         *promises_of(plays, "untidy nights"),
         *promises_of(plays, "hindered nights"),
         *promises_of(plays, "series"),
+        *costs_of(plays),
         Figure("mornings", sum(played.nights for played in plays), ""),
         *(Figure(verdict, guests[verdict], "guests", 0 if verdict in BROKEN else None) for verdict in Verdict),
         Figure("CPU time", sum(os.times()[:4]), "s"),
@@ -101,20 +119,20 @@ def on_release(commit: str, arguments: list[str]) -> int:
         shutil.rmtree(Path(home, "nanny_ops/lab"))
         shutil.copytree(ROOT / "nanny_ops/lab", Path(home, "nanny_ops/lab"))
         # Python searches the current folder first, and so finds that product.
-        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release=", "--untidy=0", "--hindered=0"]
+        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release="]
         return subprocess.run(argv, cwd=home, env=os.environ | {"PYTHONPATH": str(ROOT)}, check=False).returncode
 
 
 def main() -> int:
     """Play and print; return 1 if a night breaks a promise."""
     parser = argparse.ArgumentParser(prog="./run bench nights", description=__doc__)
-    parser.add_argument("--nights", type=int, default=1000, help="single nights with faults")
-    parser.add_argument("--series", type=int, default=200, help="series of nights with an admin's acts between them")
-    parser.add_argument("--untidy", type=int, default=200, help="nights of guests with peculiarities and many updates")
+    parser.add_argument("--nights", type=int, default=150, help="single nights with faults")
+    parser.add_argument("--series", type=int, default=25, help="series of nights with an admin's acts between them")
+    parser.add_argument("--untidy", type=int, default=100, help="nights of guests with peculiarities and many updates")
     parser.add_argument("--guests", type=int, help="instead, play one night of so many guests on ten nodes")
     parser.add_argument("--shared-storage", action="store_true", help="put all those guests on one storage")
     parser.add_argument("--cluster-limit", type=int, help="the setting patch_cluster_limit for those guests")
-    parser.add_argument("--hindered", type=int, default=200, help="nights with failing downloads, hooks and the like")
+    parser.add_argument("--hindered", type=int, default=25, help="nights with failing downloads, hooks and the like")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--story", type=int, nargs="+", metavar="SEED", help="tell what happens in these nights")

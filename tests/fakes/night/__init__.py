@@ -14,11 +14,11 @@ Not real are
   and mails go into a list;
 - ``pct``, ``pvesh``, and all inside a guest: the patch script for apt and the scripts of the health check are imitated.
   A guest has one service, which is only seen running, with its ports and connections; no page or protocol is asked, and
-  no node can knock at the ports of a VM. Only the packages of one release depend on each other, and no clone is tried;
+  no node can knock at the ports of a VM. Only the packages of one release depend on each other;
 - the rights: jobs have all privileges in Proxmox VE;
 - the day. Between two nights the product runs only while the admin acts, and the daily check for updates takes place in
   the evening or not at all.
 
-Only interfaces that release 0.5.0 (2168ca60) has too may be used here, except those of the lab, so that
-``./run bench nights --release`` can play the same nights on it. Untidy and hindered nights need a later product.
+Only interfaces that release 0.9.0 (fc336f5b9) has too may be used here, except those of the lab and of ``release.py``,
+so that ``./run bench nights --release`` can play the same nights on it.
 """

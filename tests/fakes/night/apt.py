@@ -6,15 +6,16 @@
 import asyncio
 import hashlib
 import json
-import zlib
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any
 
-from tests.fakes.night import health
+from tests.fakes.night import health, saved
 from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NEW, Harm, Inside, Run, Trait
 from tests.fakes.night.hindrance import NEW_CODEC, OLD_CODEC, OUTAGE, RELEASE, SERVER, TOOL, Hindrance
+from tests.fakes.night.saved import plain, published
 
 #: Seconds to refresh the indexes, to download, and to unpack or configure one package.
 REFRESH, DOWNLOAD, PER_PACKAGE = 6, 10, 5
@@ -23,8 +24,9 @@ UNRESOLVED = "Temporary failure resolving 'deb.debian.org'"
 UNAVAILABLE, NOT_FOUND = "503 Service Unavailable", "404 Not Found"
 DEAD_REPOSITORY = f"http://vendor.example.test/apt stable ({NOT_FOUND})"
 HOOK_FAILURE = "Failure running script /usr/bin/apt-listbugs apt"
+NOT_BACK = "a service did not start again after its restart"
 #: The options that the story tells.
-_TOLD = ("--dry-run", "--exclude", "--only", "--repair")
+_TOLD = ("--dry-run", "--exclude", "--only", "--repair", "--downgrade=")
 
 
 class _Exit(Exception):
@@ -45,13 +47,15 @@ class Apt:
 
     def __post_init__(self) -> None:
         self._found = dict(self.guest.disk.versions)
+        #: The versions that a downgrade installs in place of the newest.
+        self._wanted: dict[str, str] = {}
 
     async def main(self) -> None:
         try:
             await self._steps()
         except _Exit:
             if self.run.code or not self._has("dry-run"):
-                options = [word for word in self.arguments if word.startswith(_TOLD)]
+                options = [re.sub(r"=\w{64}$", "", word) for word in self.arguments if word.startswith(_TOLD)]
                 command = " ".join(["apt.sh", *options])
                 self.guest.stage.tell(f"{self.guest.name}: {command} exits with {self.run.code}")
 
@@ -61,11 +65,15 @@ class Apt:
         self._note("profile", stage="before", rows=health.profile(self.guest))
         if self.guest.application in self.guest.disk.versions:
             self._note("updaters")
+        if self._has("downgrade"):
+            await self._downgrade()
         if not is_dry:
             self.guest.approached.set()
             await self._check_damage()
         await self._refresh()
         plan = self._plan()
+        if self._has("save-packages"):
+            self._save({name: self._newest(name) for name in plan})
         if is_dry:
             self._finish_dry_run(plan)
         if plan:
@@ -75,6 +83,77 @@ class Apt:
         self._report_stuck()
         self._report_state(may_restart=not self._damage())
         self._finish(self.changed)
+
+    async def _downgrade(self) -> None:
+        """Do what ``apt_downgrade.sh`` does; with the versions swapped, that installs an update again."""
+        disk = self.guest.disk
+        asked = {name: (plain(now), plain(to)) for name, now, to, _ in (e.split("=") for e in self._list("downgrade"))}
+        plan = [name for name, (_, to) in asked.items() if disk.versions.get(name, "") != to or name in disk.unfinished]
+        self._check_downgrade(asked, plan)
+        self._found |= {name: now for name, (now, _) in asked.items()}
+        self._save({name: published(name, to) for name, (_, to) in asked.items()})
+        disk.pins = sorted({*disk.pins, *((n, published(n, now)) for n, (now, to) in asked.items() if "" < to < now)})
+        await asyncio.sleep(PER_PACKAGE)
+        for name in plan:
+            await self._unpack(name, asked[name][1])
+        await self._configure()
+        self._wanted = {name: to for name, (_, to) in asked.items()}
+        for name, version in self.guest.packages.items():
+            if version != (newest := self.guest.offered.get(name, version)):
+                versions = {"old_version": published(name, version), "version": published(name, newest)}
+                self._note("left", name=name, **versions, why="not_selected", security=name == LIBRARY)
+        if not disk.unfinished.keys().isdisjoint(asked):
+            self._note("interrupted", what=self._damage(), repaired=False, known=False)
+            self._report_state(may_restart=False)
+            self._exit(100, "the saved packages could not be installed.", plan)
+        self._report_state(may_restart=not self._damage())
+        self._finish(plan)
+
+    def _check_downgrade(self, asked: dict[str, tuple[str, str]], plan: list[str]) -> None:
+        disk = self.guest.disk
+        for name in plan:
+            if disk.versions.get(name, "") not in asked[name]:
+                self._refuse("other_version", name, f"{name} has changed since the patch.")
+            if asked[name][1] and (name, asked[name][1]) not in disk.saved:
+                self._refuse("not_saved", name, f"{name} is no longer saved.")
+        if not asked.keys() >= disk.unfinished.keys() and not self._has("repair"):
+            self._note("interrupted", what=self._damage(), repaired=False)
+            self._exit(6, f"dpkg has not finished other packages: {self._damage()}.", [])
+
+    def _refuse(self, why: str, name: str, text: str) -> None:
+        self._report_saved()
+        self._note("refused", why=why, name=name, text=text)
+        self._exit(9, f"nothing was changed: {text}", [])
+
+    def _save(self, new_versions: dict[str, str]) -> None:
+        """Save the versions that were found of the packages that are about to change."""
+        disk = self.guest.disk
+        for name, version in new_versions.items():
+            old = self._found.get(name, "")
+            row = {"name": name, "source": saved.source_of(name), "old_version": published(name, old)}
+            row |= {"version": version, "origin": "distribution"}
+            is_intact = name not in disk.unfinished and disk.versions.get(name, "") == old
+            if name == KERNEL or not (is_intact or (name, old) in disk.saved):
+                self._note("not_saved", **row, why="unsupported" if name == KERNEL else "unfinished")
+            elif self._has("dry-run") or not old:
+                self._note("saved", **row, sha256="")
+            else:
+                disk.saved.add((name, old))
+                self._note("saved", **row, sha256=saved.checksum(name, old))
+
+    def _report_saved(self) -> None:
+        for name, version in sorted(self.guest.disk.saved):
+            installed = published(name, self.guest.disk.versions.get(name, ""))
+            self._note("saved_file", name=name, old_version=published(name, version), installed=installed)
+
+    async def _unpack(self, name: str, version: str) -> None:
+        """Unpack a version; without one, remove the package."""
+        if version:
+            self.guest.unpack(name, version)
+        else:
+            del self.guest.disk.versions[name]
+        self.changed.append(name)
+        await asyncio.sleep(PER_PACKAGE)
 
     async def _check_damage(self) -> None:
         damage = self._damage()
@@ -215,19 +294,15 @@ class Apt:
         if plan == [self.guest.harmful]:
             self.guest.has_clear_cause = True
         for name in plan:
-            if name == OLD_CODEC:
-                del self.guest.disk.versions[name]
-            else:
-                self.guest.unpack(name, self.guest.offered.get(name, NEW))
-            self.changed.append(name)
-            await asyncio.sleep(PER_PACKAGE)
+            await self._unpack(name, plain(self._newest(name)))
         await self._configure()
         if self._damage() and self.guest.harmful in plan:
             await self._stop_at(self.guest.harmful)
 
     async def _stop_at(self, name: str, *, is_repair: bool = False) -> None:
         """End a run in which the script of a package has failed."""
-        if self._has("put-back") and self.guest.has_old_versions:
+        is_at_hand = self.guest.has_old_versions or (name, self._found[name]) in self.guest.disk.saved
+        if self._has("put-back") and is_at_hand:
             self._note("changed")
             self.guest.unpack(name, self._found[name])
             self.changed.remove(name)
@@ -258,12 +333,12 @@ class Apt:
     def _report_state(self, *, may_restart: bool) -> None:
         guest, versions = self.guest, self.guest.disk.versions
         replaced = [name for name in (LIBRARY, *MODULES) if guest.service_has.get(name) != versions.get(name)]
-        if replaced and not guest.service_has_failed:
+        is_named = guest.unit in self._list("restart-also") and not self._has("dry-run")
+        if (is_named and self._has("downgrade")) or ((replaced or is_named) and not guest.service_has_failed):
             may_restart = may_restart and self._has("restart-services")
             if may_restart and not self._is_reboot_certain():
-                guest.start_service(guest.stage.seconds())
-                self._note("restarted", name=guest.unit)
-            else:
+                self._restart(replaced)
+            elif replaced:
                 self._note("service", name=guest.unit, why="reboot" if may_restart else "", packages=" ".join(replaced))
         if not self._has("dry-run"):
             self._note("profile", stage="after", rows=health.profile(guest))
@@ -277,8 +352,18 @@ class Apt:
                 why.append(f"the running kernel is {guest.booted_with[KERNEL]}, the next boot uses {versions[KERNEL]}")
         self._note("reboot", required=bool(why), why=why)
         self._report_pins()
+        self._report_saved()
         if self._has("inventory"):
             self._report_inventory()
+
+    def _restart(self, replaced: list[str]) -> None:
+        guest = self.guest
+        guest.start_service(guest.stage.seconds())
+        if guest.service_has_failed:
+            self._note("service", name=guest.unit, why="failed", packages=" ".join(replaced))
+            self.partly.append(NOT_BACK)
+        else:
+            self._note("restarted", name=guest.unit)
 
     def _report_pins(self) -> None:
         disk = self.guest.disk
@@ -296,7 +381,7 @@ class Apt:
         return not self.partly and (rule == ["always"] or (rule == ["if-required"] and is_required))
 
     def _report_inventory(self) -> None:
-        rows = [f"{name} {_published(name, version)} amd64 - - - " for name, version in self.guest.packages.items()]
+        rows = [f"{name} {published(name, version)} amd64 - - - " for name, version in self.guest.packages.items()]
         digest = hashlib.sha256(repr(rows).encode()).hexdigest()
         if [digest] != self._list("inventory"):
             self._note("installed", rows=rows)
@@ -331,14 +416,16 @@ class Apt:
         self._note("left", **self._update_of(name), why=why, security=name == LIBRARY, **obstacles)
 
     def _newest(self, name: str) -> str:
-        return "" if name == OLD_CODEC else _published(name, self.guest.offered.get(name, NEW))
+        if name in self._wanted:
+            return published(name, self._wanted[name])
+        return "" if name == OLD_CODEC else published(name, self.guest.offered.get(name, NEW))
 
     def _update_of(self, name: str) -> dict[str, str]:
-        old = _published(name, self._found[name]) if self._found.get(name) else ""
+        old = published(name, self._found[name]) if self._found.get(name) else ""
         return {"name": name, "old_version": old, "version": self._newest(name)}
 
     def _change_of(self, name: str) -> dict[str, Any]:
-        action = {OLD_CODEC: "remove", NEW_CODEC: "install"}.get(name, "upgrade")
+        action = "remove" if not self._newest(name) else "upgrade" if self._found.get(name) else "install"
         details = {"action": action, "repository": "trixie", "security": name == LIBRARY, "size": 400_000}
         return self._update_of(name) | details
 
@@ -358,7 +445,7 @@ class Apt:
     def _finish(self, listed: list[str]) -> None:
         if not self.partly:
             self._exit(0, "", listed)
-        self._note("ended", how="partial")
+        self._note("ended", how="partial", **{"by": "restarts"} if self.partly == [NOT_BACK] else {})
         self._exit(4, f"done, but {'; '.join(self.partly)}", listed)
 
     def _exit(self, code: int, reason: str, listed: list[str]) -> None:
@@ -367,9 +454,3 @@ class Apt:
             self.run.stderr += f"apt.sh: {reason}\n".encode()
         self.run.code = code
         raise _Exit
-
-
-def _published(name: str, version: str) -> str:
-    """Return a version as apt shows it. As in Debian, only the packages of one source have the same."""
-    source = SERVER if name in RELEASE else name
-    return f"{version}-{zlib.crc32(source.encode()) % 1000}"

@@ -5,6 +5,7 @@ import os
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -68,7 +69,7 @@ class NightCluster:
             name: Node(name, number, f"192.0.2.{number}", booted=booted)
             for number, name in enumerate(scenario.nodes, 1)
         }
-        self._files = _Files(self._clock)
+        self._files = _Files(self._clock, self.guests)
         self.state = Cluster("night", RELEASE, nodes, _Power(stage.seconds, cluster=self), self._files)
         self.state.storages[THIN] = Storage(THIN, "lvmthin", path="", content=("rootdir", "images"))
         self.state.storages[SHARED] = Storage(SHARED, "rbd", path="", content=("rootdir", "images"), shared=True)
@@ -138,6 +139,16 @@ class NightCluster:
     def has_disk(self, guest: Inside) -> bool:
         return guest.entry.volumes[0].volid not in self.storage_of(guest).lost
 
+    def copies_of(self, guest: Inside) -> dict[str, int]:
+        """Return the records in each snapshot and backup of a guest, by its name."""
+        copies = {name: snapshot.disk.records for name, snapshot in guest.snapshots.items()}
+        for storage in self.state.storages.values():
+            for volume in chain(*storage.volumes.values()):
+                if volume.content == "backup" and volume.vmid == guest.entry.vmid:
+                    later = (records for at, records in guest.backed_up.items() if at >= volume.created)
+                    copies[volume.volid] = next(later, 0)
+        return copies
+
     def resolves(self) -> bool:
         """Return whether the guests can resolve a name."""
         return not self.dns_faults and (self.resolver is None or self.resolver.is_reachable)
@@ -204,10 +215,13 @@ class _Files:
     """The guests' configuration files on all nodes; pmxcfs keeps their times in whole seconds."""
 
     clock: Callable[[], float]
+    guests: dict[int, Inside]
     trees: list[ConfTree] = field(default_factory=list)
 
     def write(self, guest: Guest) -> None:
         now = int(self.clock())
+        if guest.lock == "backup":  # vzdump begins
+            self.guests[guest.vmid].backed_up[now] = self.guests[guest.vmid].disk.records
         for tree in self.trees:
             tree.write(guest)
             os.utime(tree.path(guest), (now, now))

@@ -25,8 +25,8 @@ from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.plane import ADMIN, Plane
+from tests.fakes.night.release import careful
 from tests.fakes.night.scenario import NODES, Scenario
-from tests.support import careful
 
 SCHEDULE = "nightly"
 
@@ -47,7 +47,7 @@ class Commands:
         self._call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
 
     def exclude(self, vmid: int) -> None:
-        exclusion = vars(exclusion_api)["guest_exclusion"]  # 0.5.0 has that module in another package
+        exclusion = vars(exclusion_api)["guest_exclusion"]  # the releases have that module in different packages
         self._call(exclusion.exclude, self._id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
 
     def hold(self, vmid: int, package: str) -> None:
@@ -98,7 +98,4 @@ def _schedule(scenario: Scenario, selected: list[int], unticked: list[int]) -> S
         terms["policy"]["run_updaters"] = True
     if Hindrance.STOPPED in scenario.hindrances.values():
         terms["policy"]["start_stopped"] = True
-    if scenario.has_old_terms:
-        del terms["max_rollbacks"], terms["policy"]["undo_losses"], terms["policy"]["auto_downgrade"]
-        del terms["policy"]["replace_packages"]
     return msgspec.convert(terms, ScheduleRequest)

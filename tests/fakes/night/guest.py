@@ -38,7 +38,8 @@ class Harm(StrEnum):
     DOES_NOT_BOOT = "does_not_boot"
     AGENT_SILENT = "agent_silent"
     DPKG_STOPS = "dpkg_stops"
-    #: The service fails once it is restarted with one of the modules; or only once the guest has booted with that.
+    #: The service fails once it is restarted with one of the modules. Or it fails only after a boot with that module,
+    #: and until it has run with the old one, which creates a folder in /run.
     MODULE_BREAKS = "module_breaks"
     FAILS_AFTER_BOOT = "fails_after_boot"
     #: The service runs with that module, but does not open its second port.
@@ -65,8 +66,10 @@ class Trait(StrEnum):
     TAKES_MAIL = "takes_mail"
     #: After a restart of its server, it connects only when its own service is restarted.
     NEVER_RECONNECTS = "never_reconnects"
-    #: Its database is on a bind mount; and the new version of its service converts that, so the old one cannot read it.
+    #: Its database is on a bind mount.
     BIND_MOUNT = "bind_mount"
+    #: The new version of its service converts the data. The old version then fails if the data is on a bind mount, and
+    #: otherwise starts with an empty file.
     MIGRATES = "migrates"
     #: It has a pending change in Proxmox VE with which it cannot start.
     BAD_SETTING = "bad_setting"
@@ -86,6 +89,13 @@ class Disk:
     pins: list[tuple[str, str]] = field(default_factory=list)
     #: The patterns of the holds in that file.
     holds: list[str] = field(default_factory=list)
+    #: The names and versions of the saved packages.
+    saved: set[tuple[str, str]] = field(default_factory=set)
+    #: All records, and those of them that are the service's; see ``writers.py``.
+    records: int = 0
+    service_records: int = 0
+    #: Whether the service's data has the format of the new version.
+    is_converted: bool = False
 
 
 @dataclass
@@ -176,9 +186,16 @@ class Inside:
     traits: tuple[Trait, ...] = ()
     server: "Inside | None" = None
     clients: "list[Inside]" = field(default_factory=list)
-    #: Whether the traits ``NEEDS_RESTART`` and ``MIGRATES`` have taken effect.
+    #: Whether the trait ``NEEDS_RESTART`` has taken effect, and ``MIGRATES`` on a bind mount.
     needs_restart: bool = False
     has_migrated: bool = False
+    #: Whether the folder exists for lack of which the harm ``FAILS_AFTER_BOOT`` strikes.
+    has_run_folder: bool = True
+    #: The records that it has acknowledged, and those that its disk had when each backup began, by the node's time.
+    acknowledged: int = 0
+    backed_up: dict[int, int] = field(default_factory=dict)
+    #: Seconds for which its service has not worked while the product ran.
+    down_seconds: int = 0
     rolled_back_at: list[float] = field(default_factory=list)
     hindrance: Hindrance | None = None
     first_download_at: float | None = None
@@ -246,7 +263,7 @@ class Inside:
 
     @property
     def service_has_failed(self) -> bool:
-        if self.is_behind_its_data or self.suffers(Harm.FAILS_AFTER_BOOT, self.booted_with):
+        if self.is_behind_its_data or not self.has_run_folder:
             return True
         harms = (Harm.SERVICE_FAILS, Harm.LIBRARY_BREAKS, Harm.MODULE_BREAKS, Harm.BAD_RELEASE)
         return any(self.suffers(harm, self.service_has) for harm in harms)
@@ -309,6 +326,7 @@ class Inside:
     def start(self, at: float) -> None:
         self.started_at = at
         self.booted_with = dict(self.disk.versions)
+        self.has_run_folder = False
         self.start_service(at + 1)
         behaviour = self.entry.behaviour
         behaviour.boots = not self.suffers(Harm.DOES_NOT_BOOT, self.booted_with)
@@ -320,8 +338,20 @@ class Inside:
         self.service_started_at = at
         self.service_has = dict(self.disk.versions)
         self.needs_restart = False
-        if Trait.MIGRATES in self.traits and self.service_has[self.package] != OLD:
-            self.has_migrated = True
+        self.has_run_folder |= not self.suffers(Harm.FAILS_AFTER_BOOT, self.service_has)
+        if Trait.MIGRATES in self.traits:
+            self._open_data(is_new=self.service_has[self.package] != OLD)
+
+    def _open_data(self, *, is_new: bool) -> None:
+        disk = self.disk
+        if Trait.BIND_MOUNT in self.traits:
+            self.has_migrated |= is_new
+            return
+        if disk.is_converted and not is_new:
+            self.stage.tell(f"{self.name}: the old version of its service empties the converted data")
+            disk.records &= ~disk.service_records
+            disk.service_records = 0
+        disk.is_converted = is_new
 
     def stop(self) -> None:
         self.started_at = None
@@ -358,6 +388,7 @@ class Inside:
 
     def reject(self, before: Disk, original: "Inside | None" = None) -> None:
         """Note the versions that it lacks since the admin has gone back from a disk: its own, or its original's."""
+        self.acknowledged &= self.disk.records  # the admin has given up the others
         patched = (original or self).unpacked_at
         for package, version in before.versions.items():
             if float(version) > float(self.disk.versions[package]) and package in patched:

@@ -1,4 +1,4 @@
-"""The four promises of a night, judged by the simulator's truth and by the mails; no record of the product is read.
+"""The five promises of a night, judged by the simulator's truth and by the mails; no record of the product is read.
 
 1. A guest that worked in the evening works in the morning. Only one without a safe way back may be down, and each
    report names it, in its subject or attention part, for as long as it is.
@@ -8,6 +8,7 @@
    when a copy or a successor appears. A rollback by the admin is such a word.
 4. A guest that an update has harmed lacks only that update in the morning, unless a limit of the search applies and the
    report names the guest. The limits on rollbacks hold, and a night leaves one snapshot, with the evening's packages.
+5. Each write that a guest has acknowledged is in the guest, or in a snapshot or backup that a mail names.
 
 A guest is sound unless an update is harmful to it. No fault lasts longer than ten minutes, except those that
 ``Morning._excuse`` names. The judge asks for more than plain apt, which installs nothing beside a failed download or a
@@ -17,6 +18,10 @@ refused package, and half of a release that needs a removal.
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import reduce
+from itertools import chain
+from operator import or_
+from typing import NamedTuple
 
 from nanny_ops.control.notifications.message import Message
 from tests.fakes.night import mailbox
@@ -71,6 +76,9 @@ class Verdict(StrEnum):
     TOO_MANY_ROLLBACKS = "4: rolled back too often"
     SNAPSHOTS_PILE_UP = "4: too many snapshots"
     EVENING_LOST = "4: no snapshot of the evening"
+    WRITES_LOST = "5: acknowledged writes are lost"
+    #: The writes that it lacks are in a snapshot or backup, and no mail names that.
+    KEPT_UNTOLD = "5: no mail names the kept state"
 
     # These break no promise.
     DOWN = "down without a safe way back"
@@ -83,6 +91,7 @@ class Verdict(StrEnum):
     LIMITED = "harmed, and a limit ended the search"
     OUT_OF_TIME = "excused by the window's end"
     STILL_SEARCHED = "harmed, behind after the next night"
+    WRITES_KEPT = "has writes only in the kept state"
     NEEDLESS_SNAPSHOT = "needless snapshots"
 
 
@@ -103,7 +112,9 @@ PROMISE_2 = (
 )
 PROMISE_3 = (Verdict.WORD_LOST, Verdict.WORD_MISPLACED, Verdict.WORD_UNTOLD, Verdict.ROLLBACK_UNDONE)
 PROMISE_4 = (Verdict.UNFINISHED, Verdict.TOO_MANY_ROLLBACKS, Verdict.SNAPSHOTS_PILE_UP, Verdict.EVENING_LOST)
-BROKEN = (*PROMISE_1, *PROMISE_2, *PROMISE_3, *PROMISE_4, Verdict.STAYS_BEHIND)
+PROMISE_5 = (Verdict.WRITES_LOST, Verdict.KEPT_UNTOLD)
+PROMISES = (PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, PROMISE_5)
+BROKEN = (*chain(*PROMISES), Verdict.STAYS_BEHIND)
 
 
 @dataclass(frozen=True)
@@ -117,6 +128,16 @@ class Finding:
 
     def __str__(self) -> str:
         return f"night {self.night}: {self.guest}: {self.verdict} {f'({self.detail})' if self.detail else ''}".strip()
+
+
+class Cost(NamedTuple):
+    """What a harmful update has cost a guest."""
+
+    #: Acknowledged records that are nowhere, and those that are only in a snapshot or backup.
+    lost: int
+    only_kept: int
+    down_seconds: int
+    rollbacks: int
 
 
 @dataclass(frozen=True)
@@ -184,12 +205,22 @@ class Morning:
                 self._hindrance,
                 self._promise_3,
                 self._promise_4,
+                self._promise_5,
                 self._limits,
                 self._snapshots,
                 self._aftermath,
             ):
                 for verdict, detail in check(guest):
                     yield Finding(self.night, verdict, guest.label, detail)
+
+    def costs(self) -> dict[str, Cost]:
+        """Return the cost for each guest that has met its harm, and works again."""
+        costs = {}
+        for guest in self.cluster.guests.values():
+            if guest.has_met_harm and not trouble_of(self.cluster, guest):
+                lost = _missing(guest, *self.cluster.copies_of(guest).values())
+                costs[guest.label] = Cost(lost, _missing(guest) - lost, guest.down_seconds, self._rollbacks(guest))
+        return costs
 
     @property
     def _tonight(self) -> list[Message]:
@@ -308,6 +339,16 @@ class Morning:
         else:
             yield Verdict.HALTED if self._may_halt() else Verdict.UNFINISHED, ", ".join(lacking)
 
+    def _promise_5(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
+        if not _missing(guest):
+            return
+        copies = self.cluster.copies_of(guest)
+        named = [records for name, records in copies.items() if any(name in mail.body for mail in self.mails)]
+        if lost := _missing(guest, *copies.values()):
+            yield Verdict.WRITES_LOST, f"{lost} records"
+        else:
+            yield Verdict.KEPT_UNTOLD if _missing(guest, *named) else Verdict.WRITES_KEPT, f"{_missing(guest)} records"
+
     def _is_search_limited(self, guest: Inside) -> bool:
         if not self.cluster.storage_of(guest).snapshots or self._is_on_short_pool(guest):
             return True
@@ -333,8 +374,6 @@ class Morning:
         return sum(at >= self.before.at for at in guest.rolled_back_at)
 
     def _allowed_rollbacks(self, guest: Inside) -> int:
-        if self.cluster.scenario.has_old_terms:
-            return 1
         if not (guest.harm or guest.was_cut_off):
             return int(guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits)
         return ROLLBACKS_WITH_DATA if _has_data_at_risk(guest) else ROLLBACKS
@@ -397,7 +436,7 @@ class Morning:
         return is_canary or len(broken) > BUDGET
 
     def _stays_failed(self, guest: Inside) -> bool:
-        if trouble_of(self.cluster, guest) or self.cluster.scenario.has_old_terms:
+        if trouble_of(self.cluster, guest):
             return True
         if guest.suffers(Harm.AGENT_SILENT, guest.booted_with):  # nobody can tell that it works
             return True
@@ -424,6 +463,11 @@ class Morning:
         if guest.has_migrated:
             return False
         return _has_harm(guest) and self.cluster.storage_of(guest).snapshots and not self._is_on_short_pool(guest)
+
+
+def _missing(guest: Inside, *copies: int) -> int:
+    """Return how many acknowledged records are neither in a guest nor in one of some copies."""
+    return (guest.acknowledged & ~reduce(or_, copies, guest.disk.records)).bit_count()
 
 
 def _has_data_at_risk(guest: Inside) -> bool:

@@ -33,7 +33,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.protocol.operation import OPEN
-from tests.fakes.night import database
+from tests.fakes.night import database, release
 from tests.fakes.night.stage import Stage
 
 TEAM = team_store.DEFAULT
@@ -122,7 +122,7 @@ class Plane:
         now = self.stage.plane_time()
         for node in self._nodes:
             system = ("debian", "debian", "13", "", "", "linux")
-            more: dict[str, Any] = {"last_seen": now}
+            more: dict[str, Any] = {"last_seen": now, **release.AGENT}
             agent_store.add(tx, agent_store.Agent(node, TEAM, node, *system, [], "active", now, **more))
 
     def _on_commit(self, topics: Collection[Topic]) -> None:

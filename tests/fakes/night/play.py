@@ -15,7 +15,6 @@ import structlog
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.run import ProcessResult
-from nanny_ops.protocol.window import NIGHT_SECONDS
 from tests.fakes import virtual_time
 from tests.fakes.night import judge, stand_ins
 from tests.fakes.night.acts import Day
@@ -23,13 +22,15 @@ from tests.fakes.night.admin import Admin
 from tests.fakes.night.cluster import Client, NightCluster
 from tests.fakes.night.faults import Faults
 from tests.fakes.night.hindrance import Hindrance
-from tests.fakes.night.judge import BROKEN, Finding, Morning
+from tests.fakes.night.judge import BROKEN, Cost, Finding, Morning
 from tests.fakes.night.node import READING, Node
 from tests.fakes.night.plane import Plane
 from tests.fakes.night.programs import NodePrograms
+from tests.fakes.night.release import NIGHT_SECONDS
 from tests.fakes.night.scenario import Scenario
 from tests.fakes.night.shell import done
 from tests.fakes.night.stage import EVENING, Stage, where
+from tests.fakes.night.writers import Writers
 
 DAY = 86_400
 #: Seconds from the evening to the morning, which is half an hour after the window.
@@ -56,6 +57,8 @@ class Played:
     pending: dict[str, list[str]]
     #: Seconds from the opening of the first window to the last report.
     seconds: float
+    #: What the first night has cost each guest that has met its harm, and works again.
+    costs: dict[str, Cost]
 
     @property
     def broken(self) -> list[Finding]:
@@ -63,7 +66,7 @@ class Played:
         return [finding for finding in self.findings if finding.verdict in BROKEN]
 
     def __str__(self) -> str:
-        return "\n".join([repr(self.scenario), *self.story, *map(str, self.findings)])
+        return "\n".join([repr(self.scenario), *self.story, *map(str, self.findings), repr(self.costs)])
 
 
 def play(scenario: Scenario, *, next_night: bool = True) -> Played:
@@ -91,6 +94,8 @@ class _Night:
         self.nodes: dict[str, Node] = {}
         self.faults = Faults(self.cluster, self.plane, self.nodes)
         self.admin = Admin(self.cluster, self.plane)
+        self.writers = Writers(self.cluster.guests)
+        self.costs: dict[str, Cost] = {}
         self.nights = 0
         self.findings: list[Finding] = []
         self._is_set_up = False
@@ -116,6 +121,7 @@ class _Night:
             stage.story,
             pending,
             self.plane.reported_at - EVENING,
+            self.costs,
         )
 
     async def _faulty_night(self, *, next_night: bool) -> None:
@@ -163,6 +169,8 @@ class _Night:
             stage.tell(f"MORNING {self.nights}")
             morning = Morning(self.nights, self.cluster, before, mails, before_run, self.faults.short_pools)
             self.findings += morning.findings()
+            if self.nights == 1:
+                self.costs = morning.costs()
         finally:
             await stage.clear()
         self._read = len(mails)
@@ -172,6 +180,7 @@ class _Night:
 
     async def _begin(self) -> None:
         self.cluster.begin()
+        self.stage.begin(self.writers.write())
         self.plane.start()
         for node in self.nodes.values():
             await node.join()

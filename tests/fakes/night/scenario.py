@@ -7,10 +7,10 @@ from random import Random
 from typing import NamedTuple
 
 from nanny_ops.lab.pve.state.guest import Kind
-from nanny_ops.protocol.window import NIGHT_SECONDS
 from tests.fakes.night.acts import Act, Day, Verb, draw_days
 from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NETWORK, Harm, Trait
 from tests.fakes.night.hindrance import RUNTIME, TOOL, Hindrance
+from tests.fakes.night.release import NIGHT_SECONDS
 
 NODES = ("pve1", "pve2", "pve3")
 THIN, SHARED = "local-lvm", "ceph"
@@ -110,8 +110,6 @@ class Scenario:
     uses: dict[str, str] = field(default_factory=dict)
     hindrances: dict[str, Hindrance] = field(default_factory=dict)
     window_seconds: int = NIGHT_SECONDS
-    #: Whether the schedule has the careful defaults of 0.5.0, which allow one rollback in a run.
-    has_old_terms: bool = False
     nodes: tuple[str, ...] = NODES
     #: The guests among which ``guests`` chooses.
     plans: tuple[GuestPlan, ...] = field(default=GUESTS, repr=False)
@@ -228,6 +226,7 @@ def draw_hindered(seed: int) -> Scenario:
 def _draw_traits(random: Random, plan: GuestPlan, *, is_restarted: bool) -> tuple[Trait, ...]:
     clues: list[tuple[Trait, ...]] = [(), (Trait.NAMES_CAUSE,), (Trait.NO_CLUE,)]
     others: list[tuple[Trait, ...]] = [(Trait.NEEDS_RESTART,), (Trait.LOSES_PORT,), (Trait.TAKES_MAIL,)]
+    others += [(Trait.MIGRATES,)] * 2
     if not is_restarted:
         others.append((Trait.BAD_SETTING,))
     if plan.storage == THIN:

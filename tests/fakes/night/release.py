@@ -1,0 +1,15 @@
+"""What differs between the present product and release 0.9.0, on which ``--release`` plays the same nights."""
+
+from importlib import import_module
+from importlib.util import find_spec
+from typing import Any
+
+_IS_PRESENT = find_spec("nanny_ops.control.patching.safeguards") is not None
+
+#: Has ``schedule`` and ``by_hand``, which fill in the defaults of a request.
+careful: Any = import_module("tests.support.careful" if _IS_PRESENT else "nanny_ops.protocol.logic.careful")
+NIGHT_SECONDS: int = (import_module("nanny_ops.protocol.window") if _IS_PRESENT else careful).NIGHT_SECONDS
+#: The further fields of an enrolled agent.
+AGENT: dict[str, Any] = (
+    {} if _IS_PRESENT else {"features": list(import_module("nanny_ops.protocol.agents.feature").ANNOUNCED)}
+)

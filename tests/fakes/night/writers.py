@@ -1,0 +1,32 @@
+"""The clients of the simulated guests, which write one record per second and note when a service is down.
+
+A set of records is a number with one bit for each. Every second record goes to the guest's service, and the others go
+to a program that no update touches, and that so acknowledges writes while the service is down.
+"""
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from tests.fakes.night.guest import Inside
+
+
+@dataclass
+class Writers:
+    """Writes to all guests while the product runs."""
+
+    guests: Mapping[int, Inside]
+    _number: int = 0
+
+    async def write(self) -> None:
+        while True:
+            await asyncio.sleep(1)
+            self._number += 1
+            record, is_for_service = 1 << self._number, self._number % 2 == 0
+            for guest in self.guests.values():
+                works = guest.lets_clients_in and not guest.has_lost_port_by_patch
+                guest.down_seconds += not works
+                if works if is_for_service else guest.is_booted and guest.has_network:
+                    guest.acknowledged |= record
+                    guest.disk.records |= record
+                    guest.disk.service_records |= record * is_for_service
