@@ -99,11 +99,13 @@ class RecentUpdate:
     needs: Annotated[list[Name], MaxLen(MAX_UPDATES)] | None = None
     #: Packages that no recent update can change, and whose dependencies would make apt refuse its downgrade.
     blocked_by: Annotated[list[Name], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
+    #: A sentence on the sign that it has migrated data; empty if none was seen.
+    migration: Annotated[str, MaxLen(4096)] = ""
 
     @property
     def is_vendor_release(self) -> bool:
         """Return whether its downgrade needs ``allow_vendor``, and in a guest a new snapshot or backup."""
-        return any(package.is_vendor_release for package in self.packages)
+        return bool(self.migration) or any(package.is_vendor_release for package in self.packages)
 
     def expires_at(self) -> datetime | None:
         """Return until when it can be downgraded; None if its time cannot be read."""
@@ -261,6 +263,11 @@ def _of_update(update: RecentUpdate, now: datetime, *, allow_vendor: bool, is_ho
             reason = f"{package.name} {new} counts as a vendor's release, and may have migrated its data."
             instead = f"If the vendor supports a downgrade to {old}, add --allow-vendor (allow_vendor)."
             return Refusal("vendor", reason, instead)
+    if update.migration and not allow_vendor:
+        reason = f"The update of {update.source} may have migrated its data. {update.migration}"
+        return Refusal(
+            "vendor", reason, "If the previous version can read that data, add --allow-vendor (allow_vendor)."
+        )
     return None
 
 

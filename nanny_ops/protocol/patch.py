@@ -17,6 +17,7 @@ from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, opt
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.regression import RegressionOrder
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.remedies import Undo
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.updater import UpdaterPlan
@@ -143,6 +144,8 @@ class PatchRecord(PatchOptions):
     release_upgrade: ReleaseUpgrade | None = None
     #: Takes these recent updates back, and installs nothing; only for an agent with the feature ``downgrade``.
     downgrade: Downgrade | None = None
+    #: Downgrades the updates of an earlier patch if they have broken the guest, and installs nothing.
+    undo: Undo | None = None
     #: Off unless it is sent: version 1 of the API can neither use the saved packages nor switch them off.
     save_packages: bool = False
     #: Only with this may ``exclude`` have patterns of images.

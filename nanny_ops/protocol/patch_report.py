@@ -25,6 +25,7 @@ from nanny_ops.protocol.regression import (
 )
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
+from nanny_ops.protocol.remedies import Remedies
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import MAX_UPDATERS, TROUBLE, Updater, UpdaterResult, VersionFile
 
@@ -394,8 +395,10 @@ class PatchReport:
     installed: InstalledReport | None = None
     #: The updates of the last 14 days that are still installed, by the node's record; null if the job has not looked.
     recent_updates: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] | None = None
-    #: The updates that this job has taken back: on order, or by itself with ``auto_downgrade``.
+    #: The updates that this job has taken back: on order, or as a remedy, the suspected updates first.
     downgraded: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] = field(default_factory=list)
+    #: What the job has done about a broken guest; null if it had no need.
+    remedies: Remedies | None = None
     #: The versions that the pin file keeps from the target's own apt, as ``name=version``; null if none was read.
     pins: Annotated[list[Name], MaxLen(MAX_PINS)] | None = None
     #: The names and patterns of the admin's holds in the pin file, each with whether apt obeys it.
@@ -567,6 +570,7 @@ SINGLE = {
     "outside_state": OutsideState,
     "installed": InstalledReport,
     "rehearsal": Rehearsal,
+    "remedies": Remedies,
 }
 
 

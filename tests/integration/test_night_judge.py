@@ -29,7 +29,7 @@ def test_without_any_rollback_promise_1_is_broken_whatever_the_report_says(
     monkeypatch: pytest.MonkeyPatch, guest: str, harm: Harm
 ) -> None:
     for end in step_end.TABLE:
-        if step_end.follows(end) is Next.ROLL_BACK:
+        if step_end.follows(end) is Next.UNDO:
             change_row(monkeypatch, end, Next.FAIL)
     (finding,) = played(Scenario(guests=(guest,), harms={guest: harm})).broken
     assert finding.verdict is Verdict.DOWN_BESIDE_SNAPSHOT

@@ -46,6 +46,7 @@ def for_check(tx: Tx, check: StoredOrder, now: datetime) -> BeforePatch | None:
     """Return what the agent of an order needs of the patch that the order verifies; None if it verifies none."""
     spec = check.request_as(PatchSpec)
     patch_id = spec.verifies or (spec.regression_check.patch_id if spec.regression_check else "")
+    patch_id = spec.undo.patch_id if spec.undo else patch_id
     patch = order_store.find(tx, patch_id) if patch_id else None
     if patch is None or patch.team_id != check.team_id or patch.target != check.target:
         return None

@@ -188,6 +188,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             limit=spec.limit,
             release_upgrade=spec.release_upgrade,
             downgrade=patch_downgrade.for_agent(order),
+            undo=spec.undo,
             images=spec.images,
             updaters=spec.updaters,
             **spec.for_agent(),

@@ -13,6 +13,7 @@ from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
 from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions, VersionLimit
 from nanny_ops.protocol.regression import RegressionOrder
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.remedies import Undo
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from nanny_ops.protocol.updater import UpdaterPlan, is_application
 
@@ -92,6 +93,7 @@ class PatchSpec(PatchOptions):
     limit: VersionLimit | None = None
     snapshot_limits: SnapshotLimits | None = None
     downgrade: Downgrade | None = None
+    undo: Undo | None = None
     release_upgrade: ReleaseUpgrade | None = None
     #: Of an upgrade: its wait that has no decision yet, the number of its waits so far, and the last decision.
     repair_wait: RepairWait | None = None

@@ -54,7 +54,7 @@ def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -
             _try_again(run, target, order, ended)
         case Next.CHECK:
             _check(run, target, order, ended)
-        case Next.ROLL_BACK:
+        case Next.UNDO:
             _roll_back(run, target, order, ended)
         case Next.SKIP:
             transition.end(run, target, "skipped", ended.outcome, ended.reason)

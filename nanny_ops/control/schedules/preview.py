@@ -14,7 +14,7 @@ from nanny_ops.control.windows import occurrence
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import schedule as wire
 from nanny_ops.protocol.logic import plan_words, schedule_words
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.text.plural import counted
 

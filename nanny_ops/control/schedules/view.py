@@ -15,7 +15,7 @@ from nanny_ops.control.schedules import own_window, snapshot_clash, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence, rhythm
-from nanny_ops.protocol.logic.way_back import lacks_protection
+from nanny_ops.protocol.logic.remedy import lacks_protection
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 

@@ -422,7 +422,7 @@ class Workflow:
             self.context.remember(suspects=updater_suspects.after_failure(self.context.journal.facts))
         outside = guard.obstacle(self.context)
         ways = []
-        if step_end.follows(end) is Next.ROLL_BACK:
+        if step_end.follows(end) is Next.UNDO:
             ways = rollback.ways_back(self.context, has_outside_changes=bool(outside))
         if Way.ROLLBACK in ways:
             left = self._roll_back(run_result, failure)

@@ -44,7 +44,7 @@ def were_prepared(run_result: RunResult) -> bool:
 def may_wait(context: JobContext, failure: RunResult) -> bool:
     """Return whether a failure is one that the job would roll back, and may first wait with."""
     facts = context.journal.facts
-    rolls_back = step_end.follows(ending.of_failure(failure)) is Next.ROLL_BACK
+    rolls_back = step_end.follows(ending.of_failure(failure)) is Next.UNDO
     is_due = rolls_back and facts.rollback_cause is None and rollback.possible(context)
     return is_due and _seconds(context) > 0 and facts.repair_waits < MAX_WAITS
 

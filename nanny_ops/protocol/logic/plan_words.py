@@ -8,7 +8,8 @@ from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import way_back
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION, Way, lacks_protection
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION, lacks_protection
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.patch_order import ANY_COUNT
 from nanny_ops.protocol.rollout import (
     IMAGES,

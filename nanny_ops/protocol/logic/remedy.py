@@ -9,6 +9,14 @@ from dataclasses import dataclass
 from enum import StrEnum, auto
 from typing import NamedTuple
 
+#: Said before anything else about an order that installs and asks for no protection.
+NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
+
+
+def lacks_protection(mode: str, protect: str) -> bool:
+    """Return whether an order installs updates and asks for neither a snapshot nor a backup."""
+    return mode == "apply" and protect == "none"
+
 
 class Remedy(StrEnum):
     """What is done next."""
@@ -56,6 +64,8 @@ class Facts:
 
     #: False for a node, and for ``rollback: never``.
     is_allowed: bool = True
+    #: Whether an earlier task of this run has rolled the guest back.
+    was_rolled_back: bool = False
     works: bool = False
     is_running: bool = True
     #: The numbers of suspected updates and of other updates that a downgrade can undo.
@@ -85,7 +95,7 @@ def choose(facts: Facts, tried: Collection[Remedy] = ()) -> Choice:
     if (why := _why_no_downgrade(facts, tried)) is None:
         is_first = facts.suspects > 0 and not {Remedy.DOWNGRADE_SUSPECTS, Remedy.DOWNGRADE_OTHERS} & {*tried}
         return Choice(Remedy.DOWNGRADE_SUSPECTS if is_first else Remedy.DOWNGRADE_OTHERS, Reason.KEEPS_DATA)
-    if obstacle := _why_no_rollback(facts):
+    if obstacle := why_no_rollback(facts):
         return Choice(Remedy.ALERT, obstacle)
     return Choice(Remedy.ROLL_BACK, why)
 
@@ -107,7 +117,12 @@ def _why_no_downgrade(facts: Facts, tried: Collection[Remedy]) -> Reason | None:
     return Reason.INEFFECTIVE if has_tried_all else None
 
 
-def _why_no_rollback(facts: Facts) -> Reason | None:
+def why_no_rollback(facts: Facts) -> Reason | None:
+    """Return why a guest would not be rolled back even as the last resort; None if it would."""
+    if not facts.is_allowed:
+        return Reason.SWITCHED_OFF
+    if facts.was_rolled_back:
+        return Reason.ROLLED_BACK_BEFORE
     if not facts.has_snapshot:
         return Reason.NO_SNAPSHOT
     if facts.has_outside_changes:

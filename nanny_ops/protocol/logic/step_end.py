@@ -2,7 +2,7 @@
 
 A step is the patch itself, the reboot, a health check or a rollback. Whoever sees a step end gives that end a name: a
 job on the node, or the control plane for an order that never began. Nobody decides more than that name. The node reads
-the table for a rollback within its job, and a rollout reads it for everything after a job.
+the table for the remedies within its job, and a rollout reads it for everything after a job.
 
 To add a way of failing, add a member to :class:`StepEnd` and its row to :data:`TABLE`, and name it where it is seen.
 ``docs/development/architecture.md`` has an example.
@@ -17,7 +17,7 @@ class StepEnd(StrEnum):
 
     #: The step did its work, and the target is as healthy as before, as far as the step has looked.
     DONE = "done"
-    #: The patch broke a guest that could not be rolled back. Without one update, it has passed its check again.
+    #: The patch broke a guest, which has passed its check again after a downgrade.
     DOWNGRADED = "downgraded"
     #: The patch has left updates out, as for a failed download or a hook, and the target is as healthy as before.
     #: A rollout that goes on after failures names this end in place of the job's; ``incomplete.py`` says when.
@@ -133,8 +133,8 @@ class Next(Enum):
     RETRY = auto()
     #: Order a health check on the node that has the guest; its end decides.
     CHECK = auto()
-    #: Take the first way back that ``way_back.py`` names. Without one, the target has failed.
-    ROLL_BACK = auto()
+    #: Undo the updates by the remedies that ``remedy.py`` chooses. Without one, the target has failed.
+    UNDO = auto()
     #: End the target as skipped, which is no failure.
     SKIP = auto()
     #: End the target as missed. The report names it, but it does not count against the error budget.
@@ -174,15 +174,15 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.AGENT_RESTRICTED: Row(Change.NOTHING, Next.SKIP),
     # This one needs no snapshot either, but waiting does not mend it, and it may speak against the updates.
     StepEnd.FAILED_UNCHANGED: Row(Change.NOTHING, Next.FAIL),
-    # Only firm evidence rolls back, since a rollback discards what the guest has written since its snapshot.
-    StepEnd.UNHEALTHY: Row(Change.BROKEN, Next.ROLL_BACK),
-    StepEnd.BROKEN_AND_MOVED: Row(Change.BROKEN, Next.ROLL_BACK),
-    StepEnd.BROKE_CLIENTS: Row(Change.BROKEN, Next.ROLL_BACK),
-    StepEnd.DID_NOT_START: Row(Change.BROKEN, Next.ROLL_BACK),
-    StepEnd.DID_NOT_BOOT: Row(Change.BROKEN, Next.ROLL_BACK),
+    # Only firm evidence undoes updates, since that removes security fixes, and may end in a rollback.
+    StepEnd.UNHEALTHY: Row(Change.BROKEN, Next.UNDO),
+    StepEnd.BROKEN_AND_MOVED: Row(Change.BROKEN, Next.UNDO),
+    StepEnd.BROKE_CLIENTS: Row(Change.BROKEN, Next.UNDO),
+    StepEnd.DID_NOT_START: Row(Change.BROKEN, Next.UNDO),
+    StepEnd.DID_NOT_BOOT: Row(Change.BROKEN, Next.UNDO),
     # A repair in place discards nothing, so the job tries that first. All three hold the package back.
     StepEnd.INSTALLATION_REPAIRED: Row(Change.SOUND, Next.FAIL),
-    StepEnd.INSTALLATION_STOPPED: Row(Change.HALF_INSTALLED, Next.ROLL_BACK),
+    StepEnd.INSTALLATION_STOPPED: Row(Change.HALF_INSTALLED, Next.UNDO),
     StepEnd.INSTALLATION_STOPPED_LATE: Row(Change.HALF_INSTALLED, Next.FAIL),
     # Doubt never rolls back. The snapshot is kept, and the report asks for a person.
     StepEnd.OUT_OF_SIGHT: Row(Change.IN_DOUBT, Next.CHECK),

@@ -5,14 +5,6 @@ from typing import Protocol
 
 from nanny_ops.protocol.patch_report import PatchReport
 
-#: Said before anything else about an order that installs and asks for no protection.
-NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
-
-
-def lacks_protection(mode: str, protect: str) -> bool:
-    """Return whether an order installs updates and asks for neither a snapshot nor a backup."""
-    return mode == "apply" and protect == "none"
-
 
 class Way(Enum):
     """A way back."""

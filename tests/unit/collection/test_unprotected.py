@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 from ansible_collections.nanny.ops.plugins.modules import order, rollout
 
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 
 ENDED: dict[str, object] = {"id": "p", "mode": "apply", "outcome": "ok", "target": "lxc:102", "reason": ""}
 

@@ -30,7 +30,7 @@ from nanny_ops.protocol.investigation import (
     Priority,
     effect,
 )
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 from nanny_ops.protocol.operation import GOOD, Status
 from nanny_ops.protocol.watch import END
 

@@ -33,7 +33,7 @@ from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shorten
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER

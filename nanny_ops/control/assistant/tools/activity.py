@@ -22,7 +22,7 @@ from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.assistant import ToolResult
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 from nanny_ops.protocol.report import as_text, last_night
 from nanny_ops.protocol.rollout import FINAL_STATES

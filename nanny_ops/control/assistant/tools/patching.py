@@ -33,7 +33,7 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.kept_by import REMARKS
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 from nanny_ops.protocol.rollout import PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.selection import Select

@@ -19,7 +19,7 @@ from nanny_ops.control.patching.failure.failure_history import name_of
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.logic import node_reboot
-from nanny_ops.protocol.logic.way_back import lacks_protection
+from nanny_ops.protocol.logic.remedy import lacks_protection
 from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, Loss
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, AnyKind, Status

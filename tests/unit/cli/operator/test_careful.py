@@ -6,7 +6,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.logic.way_back import NO_PROTECTION
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 from tests.unit.cli.operator.test_mistakes import Run, run
 
 __all__ = ["run"]

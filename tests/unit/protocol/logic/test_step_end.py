@@ -17,7 +17,7 @@ def test_each_end_has_a_row() -> None:
 
 
 def test_doubt_never_rolls_back() -> None:
-    changes = {row.change for row in TABLE.values() if row.next is Next.ROLL_BACK}
+    changes = {row.change for row in TABLE.values() if row.next is Next.UNDO}
     assert changes == {Change.BROKEN, Change.HALF_INSTALLED}
 
 
@@ -46,7 +46,7 @@ def test_the_end_of_a_patch(outcome: str, report: PatchReport, end: StepEnd) -> 
 @pytest.mark.parametrize(
     ("named", "follows"),
     [
-        ("did_not_start", Next.ROLL_BACK),
+        ("did_not_start", Next.UNDO),
         ("out_of_sight", Next.CHECK),
         ("", Next.FAIL),
         ("of a later release", Next.FAIL),
@@ -57,7 +57,7 @@ def test_a_guest_that_its_reboot_leaves_stopped(named: str, follows: Next) -> No
 
 
 def test_exactly_these_ends_roll_back() -> None:
-    ends = {end for end in StepEnd if step_end.follows(end) is Next.ROLL_BACK}
+    ends = {end for end in StepEnd if step_end.follows(end) is Next.UNDO}
     assert ends == {
         "unhealthy",
         "broken_and_moved",

@@ -1,0 +1,46 @@
+"""What a job has done about a guest that its updates broke, and the task that does the same for an earlier patch."""
+
+from dataclasses import dataclass, field
+from typing import Annotated
+
+from annotated_types import Ge, MaxLen
+
+from nanny_ops.protocol.downgrade import MAX_PACKAGES, Name, Word
+from nanny_ops.protocol.outside_state import Files
+
+#: Maximum number of packages that a report names as reversible.
+MAX_REVERSIBLE = 5000
+
+
+@dataclass(frozen=True, kw_only=True)
+class Undo:
+    """Makes a patch task check the guest of an earlier patch, and downgrade its updates if the guest is broken.
+
+    It installs no update. If only a rollback can help, its report says so, and a rollback task has to follow.
+    """
+
+    patch_id: Annotated[str, MaxLen(128)]
+    #: Whether only other guests see the failure. The task then makes one downgrade although its own check passes.
+    for_clients: bool = False
+    #: With that: the packages to downgrade first.
+    suspects: Annotated[list[Name], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Remedies:
+    """The remedies of one job; their names and reasons are those of ``logic/remedy.py``."""
+
+    #: In their order.
+    tried: Annotated[list[Word], MaxLen(8)] = field(default_factory=list)
+    #: The last choice: ``bisect`` or ``none`` after a repair by downgrades, else ``roll_back`` or ``alert``.
+    last: Word = ""
+    reason: Word = ""
+    #: The first sign that an update has migrated data, or that a downgrade has destroyed some; empty without one.
+    migration: Annotated[str, MaxLen(4096)] = ""
+    #: The updated packages whose downgrade was possible, and that showed no such sign.
+    reversible: Annotated[list[Name], MaxLen(MAX_REVERSIBLE)] = field(default_factory=list)
+    #: The number of data files whose size was compared after the downgrade, and those that were gone or smaller.
+    compared_files: Annotated[int, Ge(0)] = 0
+    smaller_files: Files = field(default_factory=list)
+    #: For a guest without snapshot and backup: its folder with a copy of those files from before the downgrade.
+    data_copy: Annotated[str, MaxLen(1024)] = ""
