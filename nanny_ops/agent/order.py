@@ -10,6 +10,7 @@ import msgspec
 
 from nanny_ops.protocol.before_patch import BeforePatch
 from nanny_ops.protocol.drain import ClusterReading
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.operation import GOOD, Kind, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
@@ -70,6 +71,8 @@ class Finding:
     applied_changes: list[str] = field(default_factory=list)
     #: The trial boot of a node's new kernel.
     trial: KernelTrial | None = None
+    #: The state that an ordered rollback has kept.
+    kept_states: list[KeptState] = field(default_factory=list)
     report: PatchReport | None = None
     #: As in ``JobResult``.
     baseline: str = ""

@@ -32,7 +32,8 @@
         ├── ProxmoxError: ProxmoxUnauthorized · ProxmoxForbidden · ProxmoxGone · ProxmoxUnreachable
         │   ├── NoQuorum · GuestLocked · GuestStopped · GuestRunning · SnapshotImpossible · BackupFreezes
         │   ├── TaskFailed: GuestLeftStopped · TaskUnfinished · TaskLost · SnapshotNeeded
-        │   ├── BackupLimit · SnapshotInTheWay · SnapshotHeld · GuestLeftLocked · RollbackUnsafe · RollbackInterrupted
+        │   ├── BackupLimit · SnapshotInTheWay · SnapshotHeld · GuestLeftLocked · RollbackInterrupted
+        │   ├── RollbackUnsafe: StateNotKept
         │   └── GuestAgentError: GuestAgentOff · GuestAgentSilent (GuestAgentFrozen) · GuestAgentForbids
         │       └── GuestProgramMissing · GuestProgramLost · GuestProgramUnfinished · GuestFileDamaged
         ├── CommandRefused
@@ -151,6 +152,7 @@ from nanny_ops.errors.proxmox import (
     SnapshotImpossible,
     SnapshotInTheWay,
     SnapshotNeeded,
+    StateNotKept,
     TaskFailed,
     TaskLost,
     TaskUnfinished,
@@ -253,6 +255,7 @@ __all__ = [
     "SnapshotInTheWay",
     "SnapshotNeeded",
     "SpoolError",
+    "StateNotKept",
     "TargetBusy",
     "TaskFailed",
     "TaskLost",

@@ -105,6 +105,12 @@ class RollbackUnsafe(ProxmoxError):
     code = "rollback_unsafe"
 
 
+class StateNotKept(RollbackUnsafe):
+    """The guest was neither rolled back nor downgraded, because its current state cannot be kept."""
+
+    code = "state_not_kept"
+
+
 class RollbackInterrupted(ProxmoxError):
     """The rollback failed half-way; the guest is stopped and locked, and its disks need repair."""
 

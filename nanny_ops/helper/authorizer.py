@@ -125,6 +125,12 @@ def _check_rollback(job: RollbackJob) -> None:
     if job.timeout_seconds > rollback.MAX_TIMEOUT:
         raise _refusal("The time limit is out of bounds.")
     _check_snapshot(job.snapshot, job.operation_id)
+    _check_backup_storage(job.backup_storage)
+
+
+def _check_backup_storage(name: str) -> None:
+    if not re.fullmatch(r"[A-Za-z0-9._-]{0,128}", name):
+        raise _refusal("The backup's storage is malformed.")
 
 
 def _check_unpin(job: UnpinJob) -> None:
@@ -164,8 +170,7 @@ def _check_plan(plan: Plan, dry_run: bool) -> None:
         raise _refusal("Too many hooks or probes.")
     if not 0 <= plan.bake_seconds <= MAX_TIMEOUT or plan.backup_max_age_hours < 0:
         raise _refusal("The plan's times are out of bounds.")
-    if not re.fullmatch(r"[A-Za-z0-9._-]{0,128}", plan.backup_storage):
-        raise _refusal("The backup's storage is malformed.")
+    _check_backup_storage(plan.backup_storage)
     for hook in plan.hooks:
         if len(hook.script) > SCRIPT_CAP or not 1 <= hook.timeout_seconds <= MAX_TIMEOUT:
             raise _refusal("A hook is too large, or its time limit is out of bounds.")

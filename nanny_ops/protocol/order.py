@@ -6,6 +6,7 @@ from typing import Annotated, Any, ClassVar
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.kept_state import KeptStates
 from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -55,6 +56,8 @@ class OrderResult:
     outcome: Annotated[str, MinLen(1), MaxLen(32)]
     reason: Annotated[str, MaxLen(REASON_CAP)] = ""
     output: Annotated[str, MaxLen(OUTPUT_CAP)] = ""
+    #: Of a rollback: the state that it has kept.
+    kept_states: KeptStates = field(default_factory=list)
     lease: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     claim: Claim = ""
 

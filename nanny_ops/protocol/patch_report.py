@@ -10,6 +10,7 @@ from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpda
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
 from nanny_ops.protocol.downgrade import LEFT, MAX_UPDATES, RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledReport
+from nanny_ops.protocol.kept_state import KeptStates
 from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
 from nanny_ops.protocol.pins import MAX_PINS
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
@@ -437,8 +438,10 @@ class PatchReport:
     protection: Protection | None = None
     #: Whether the target was rolled back; null if that was not necessary.
     rolled_back: bool | None = None
-    #: Seconds from the snapshot to the rollback; what the guest wrote in that time is lost.
+    #: Seconds from the snapshot to the rollback; what the guest wrote in that time is only in the kept state.
     discarded_seconds: Annotated[int, Ge(0), Le(2**31 - 1)] | None = None
+    #: The states that were kept before a downgrade or the rollback, oldest first.
+    kept_states: KeptStates = field(default_factory=list)
     #: The data that the guest was seen to take from outside around its patch; null if the job has not looked.
     intake: Annotated[list[Intake], MaxLen(MAX_STEPS)] | None = None
     #: With ``rehearse``; ``evidence`` and ``suspects`` are those of the clone if that broke.

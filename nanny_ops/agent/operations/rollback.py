@@ -32,6 +32,7 @@ class Rollback(JobOperation[OrderRecord]):
             timeout_seconds=record.timeout_seconds,
             start=record.spec.get("start") is True,
             guards_state=record.spec.get("guards_state") is True,
+            backup_storage=str(record.spec.get("backup_storage", "")),
             is_unattended=record.spec.get("is_urgent") is True,
         )
         return downgrade.bounded_pins(job, self._policy)
@@ -39,4 +40,11 @@ class Rollback(JobOperation[OrderRecord]):
     def result(self, order: Order, finding: Finding) -> OrderResult:
         """Return the body that reports a result."""
         reason, output = finding.reason[:REASON_CAP], as_output(finding.pins)
-        return OrderResult(outcome=finding.outcome, reason=reason, output=output, lease=order.lease, claim=order.claim)
+        return OrderResult(
+            outcome=finding.outcome,
+            reason=reason,
+            output=output,
+            kept_states=finding.kept_states,
+            lease=order.lease,
+            claim=order.claim,
+        )

@@ -175,7 +175,10 @@ class OrderKind(Generic[Request, Result, Response]):
     def read_result(self, result: Result, *, succeeded: bool) -> dict[str, Any]:
         """Return the fields of a result to store; ``succeeded`` is true for a good outcome. Raises ValidationFailed."""
         del succeeded
-        return {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
+        found = {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
+        if not found.get("kept_states"):  # only a rollback has any
+            found.pop("kept_states", None)
+        return found
 
     def on_result(self, tx: Tx, order: StoredOrder, result: Result, now: datetime) -> None:
         """Apply the side effects of an order's first result."""

@@ -15,6 +15,7 @@ from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.dependency import ClientCheck
 from nanny_ops.protocol.diagnosis import DiagnosticStep, Scope, StepResults
 from nanny_ops.protocol.drain import ClusterReading, DrainSpec
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, Step
@@ -351,6 +352,8 @@ class RollbackJob:
     is_unattended: bool = False
     #: Whether the node's policy forbids new pins in the guest.
     forbids_pins: bool = False
+    #: The storage for a backup of the current state, if the guest's own storages cannot keep it.
+    backup_storage: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -473,6 +476,8 @@ class JobResult:
     applied_changes: list[str] = field(default_factory=list)
     #: The trial boot of a node's new kernel.
     trial: KernelTrial | None = None
+    #: The state that an ordered rollback has kept.
+    kept_states: list[KeptState] = field(default_factory=list)
     #: The result for each snapshot that was to be removed.
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None

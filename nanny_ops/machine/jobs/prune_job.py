@@ -15,8 +15,9 @@ from nanny_ops.machine.interface.verbs import JobResult, ProxmoxAccess, PruneJob
 from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.procedure import access, preflight
 from nanny_ops.machine.procedure.applications.removal import remove_replaced
+from nanny_ops.machine.procedure.kept_state import expiry
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
-from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Records
+from nanny_ops.machine.procedure.snapshot_record import BACKUPS, KEPT_STATES, Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
 from nanny_ops.machine.proxmox import backup, power, snapshot
 from nanny_ops.machine.proxmox.power import Guest
@@ -24,6 +25,7 @@ from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.snapshot import Snapshot
 from nanny_ops.machine.proxmox.task import Pace, Upid
 from nanny_ops.machine.targets.target import Target
+from nanny_ops.protocol.kept_state import is_kept_state, method_of
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.prune import REASON_CAP, Doomed, Removal, RemovalOutcome
 from nanny_ops.protocol.snapshot import PREFIX, backup_name, maker_of
@@ -57,6 +59,7 @@ class PruneRun:
         """Load the progress of an earlier process."""
         self.records = Records(self.directory.parent)
         self.backups = Records(self.directory.parent, BACKUPS)
+        self.kept_states = Records(self.directory.parent, KEPT_STATES)
         before = job_store.read_result(self.directory, job_store.PARTIAL)
         self.removals = [removal for removal in before.removals if removal.outcome in _SETTLED] if before else []
 
@@ -87,7 +90,8 @@ class PruneRun:
             guest = pve.find()
             _await_idle(pve, self.root, self.pace)
             preflight.check_quorum(api, credentials.pmxcfs)
-            for snapshot in self.job.snapshots:
+            # A stream goes before the snapshot that it needs.
+            for snapshot in sorted(self.job.snapshots, key=lambda one: not is_kept_state(one.name)):
                 if snapshot.name in {done.name for done in self.removals}:
                     continue
                 if (self.directory / "cancel").exists():
@@ -119,6 +123,9 @@ class PruneRun:
             if candidate.volume:
                 self._remove_backup(pve, guest, candidate, seconds)
                 return
+            if is_kept_state(candidate.name) and method_of(candidate.name) == "stream":
+                self._remove_stream(candidate)
+                return
             existing = {item.name: item for item in snapshot.list_snapshots(pve.api, guest)}
             item = existing.get(candidate.name)
             if item is None:
@@ -129,6 +136,7 @@ class PruneRun:
                 )
                 self._note(candidate, "refused", message)
             else:
+                expiry.check_not_needed(self.directory.parent, guest.vmid, candidate.name)
                 upid = snapshot.delete(pve.api, guest, candidate.name, seconds=seconds, pace=self.pace, root=self.root)
                 self._note(candidate, "removed", _children(candidate.name, existing), upid)
         except SnapshotHeld as error:
@@ -138,6 +146,21 @@ class PruneRun:
             self._note(candidate, "failed", error.message, task.text if isinstance(task, Upid) else "")
             if isinstance(error, GuestLeftLocked):  # the other snapshots would only meet that lock
                 raise
+
+    def _remove_stream(self, candidate: Doomed) -> None:
+        """Remove a kept state on ZFS, whose files only this node's record names."""
+        record = self.kept_states.named(self.job.vmid, candidate.name)
+        if record is None:
+            self._note(candidate, "gone", "It is not on this node.")
+        elif record.job_id != candidate.operation_id:
+            self._note(candidate, "refused", f"{candidate.operation_id} did not create it; it was not removed.")
+        else:
+            try:
+                expiry.remove_stream(self.kept_states, record)
+            except OSError as error:
+                self._note(candidate, "failed", f"{error.filename} cannot be removed: {error.strerror}.")
+            else:
+                self._note(candidate, "removed", "")
 
     def _remove_backup(self, pve: PveGuest, guest: Guest, candidate: Doomed, seconds: float) -> None:
         """Remove a backup of this guest if its note or a local record names the operation. Raises ProxmoxError."""
@@ -165,15 +188,20 @@ class PruneRun:
         """Return whether the snapshot's description, or the record that was made before it, names the operation."""
         if not candidate.name.startswith(PREFIX):
             return False
-        known = {record.name: record.job_id for record in self.records.of(self.job.vmid)}
+        known = {record.name: record.job_id for record in self._records_of(candidate).of(self.job.vmid)}
         return candidate.operation_id in (maker_of(existing.description), known.get(candidate.name))
+
+    def _records_of(self, candidate: Doomed) -> Records:
+        if candidate.volume:
+            return self.backups
+        return self.kept_states if is_kept_state(candidate.name) else self.records
 
     def _note(self, candidate: Doomed, outcome: RemovalOutcome, reason: str, upid: str = "") -> None:
         self.removals.append(Removal(name=candidate.name, outcome=outcome, reason=reason[:REASON_CAP], upid=upid))
         log.info("event=snapshot_pruned job=%s name=%s outcome=%s", self.job.job_id, candidate.name, outcome)
         job_store.write_partial(self.directory, JobResult(outcome="", reason="", removals=self.removals))
         if outcome in ("removed", "gone"):
-            records = self.backups if candidate.volume else self.records
+            records = self._records_of(candidate)
             for record in records.of(self.job.vmid):
                 if record.name == candidate.name:
                     records.remove(record)

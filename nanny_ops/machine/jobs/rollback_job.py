@@ -20,6 +20,7 @@ from nanny_ops.errors import (
     RollbackInterrupted,
     RollbackUnsafe,
     SnapshotInTheWay,
+    StateNotKept,
 )
 from nanny_ops.machine.interface.verbs import JobResult, ProxmoxAccess, RollbackJob
 from nanny_ops.machine.launch import pending_start
@@ -48,6 +49,7 @@ BUSY = 30.0
 #: Seconds that one attempt of the guest starter may take, with HA's rounds and its other requests.
 STARTER = power.START + ha.ROUNDS + 120
 UNCHANGED = "Nothing was changed."
+WITHOUT_KEEPING = "Remove that cause, or save the data yourself and roll the guest back in Proxmox VE."
 
 
 def await_starter(jobs_dir: Path, vmid: int, pace: Pace) -> None:
@@ -100,7 +102,8 @@ class RollbackRun:
                     reason = f"{reason} {LOCKED_MEANWHILE}"
             elif isinstance(error, ProxmoxUnreachable):
                 outcome, reason = Outcome.BLOCKED, f"{reason} {UNCHANGED}"
-        return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP], pins=self._pins)
+        kept = self.journal.facts.kept_states
+        return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP], pins=self._pins, kept_states=kept)
 
     def _execute(self, busy: str) -> tuple[Outcome, str]:
         if busy:
@@ -119,6 +122,8 @@ class RollbackRun:
                 seconds=self.job.timeout_seconds,
                 now=self.now,
                 revives=self.job.start or _pending_start(self.directory.parent, self.job.vmid) is not None,
+                is_requested=not self.job.is_unattended,
+                backup_storage=self.job.backup_storage,
                 root=self.root,
                 pmxcfs=credentials.pmxcfs,
             )
@@ -140,9 +145,9 @@ class RollbackRun:
         except ProxmoxError as error:
             if isinstance(error, ProxmoxGone):
                 steps.pve.find()  # says where it has moved to
-            raise StepFailed(
-                _refusal(error, is_unattended=self.job.is_unattended), f"{error.message} {UNCHANGED}"
-            ) from error
+            advice = f" {WITHOUT_KEEPING}" if isinstance(error, StateNotKept) else ""
+            outcome = _refusal(error, is_unattended=self.job.is_unattended)
+            raise StepFailed(outcome, f"{error.message} {UNCHANGED}{advice}") from error
 
     def _check_outside_state(self, steps: GuestRollback) -> None:
         if not self.job.guards_state:

@@ -1,4 +1,4 @@
-"""Check, stop, roll back and start a guest: the steps that a patch's rollback and an ordered one share."""
+"""Check a guest, shut it down, keep its state, roll it back and start it: the steps of every rollback."""
 
 import os
 from collections.abc import Callable
@@ -24,6 +24,9 @@ from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import failed_rollback, start_check
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.kept_state import keeping, method, sharing
+from nanny_ops.machine.procedure.kept_state.keeping import Keeper
+from nanny_ops.machine.procedure.kept_state.method import Site
 from nanny_ops.machine.procedure.outside_state import sources
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import Records
@@ -31,7 +34,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import ha, power, snapshot, task, thin_pool
 from nanny_ops.machine.proxmox import pending as pending_settings
 from nanny_ops.machine.proxmox.guest_location import status_anywhere
-from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS, Pmxcfs
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Upid
@@ -39,8 +42,10 @@ from nanny_ops.protocol.pve.protection import HA_AT_REST, StorageSetup
 
 #: States in which the HA manager keeps a guest stopped.
 HA_STOPPED = ("stopped", "disabled")
-#: Seconds within which the job's own request to stop an HA guest is made.
-HA_STOP = 60
+#: Seconds within which the job's own requests to shut a guest down, and then to stop it, are made.
+OWN_STOP = 60 + power.SHUTDOWN + int(power.MARGIN)
+#: Seconds for which a guest may stay busy after its shutdown.
+AFTER_STOP = 60
 #: Attempts to read a guest after a failed task, and seconds between them.
 LOOKS, LOOK_PAUSE = 8, 15.0
 #: The lock of ``pct mount``, which a failed start can leave too. It prevents a rollback, but no start.
@@ -92,6 +97,10 @@ class GuestRollback:
     #: Whether the guest may be down because of its patch. What its failed starts have left is then cleared: the HA
     #: state ``error`` and the lock ``mounted``. Otherwise both are a person's business.
     revives: bool = False
+    #: Whether a person has requested the rollback. A shared volume then prevents it only while another user runs.
+    is_requested: bool = False
+    #: Where the state is kept if neither a snapshot nor a stream can hold it.
+    backup_storage: str = ""
     root: RootApi = ROOT
     pmxcfs: Path = PMXCFS
 
@@ -99,6 +108,10 @@ class GuestRollback:
     def has_task(self) -> bool:
         """Return whether a task was started that may have changed the guest."""
         return bool(self.journal.facts.rollback_task)
+
+    @property
+    def _site(self) -> Site:
+        return Site(pve=self.pve, root=self.root, base=self.name, backup_storage=self.backup_storage)
 
     def check(self, busy_seconds: float) -> None:
         """Find what would make the rollback fail, before the guest is stopped.
@@ -117,9 +130,15 @@ class GuestRollback:
             ha.check(guest, status)
         if obstacle := start_check.ha_obstacle(api, self.root, guest, status, states=(*HA_AT_REST, ha.FAILED)):
             raise GuestLocked(obstacle)
+        shared = sharing.find(self.pve, self.root, Pmxcfs(self.pmxcfs), self.name)
+        if shared.is_in_use and self.is_requested:
+            raise RollbackUnsafe(f"{shared.description} Stop the other guests first, so that their data is kept too.")
+        if shared.description and not self.is_requested:
+            raise RollbackUnsafe(shared.description)
+        method.choose(self._site)
 
     def run(self, *, must_run: bool) -> None:
-        """Stop the guest and roll it back, or follow the task that does so already.
+        """Shut the guest down, keep its state and roll it back, or follow the task that does so already.
 
         With ``must_run`` the guest starter starts the guest if this job does not.
 
@@ -222,16 +241,36 @@ class GuestRollback:
         if changes := pending_settings.read(self.pve.api, guest):
             self.journal.note(pending_changes=changes)
         if must_run:
-            self._note_start(guest, HA_STOP if ha.manages(status) else 0)
-        # The task stops the guest behind the back of HA, which would try to start it and then relocate it.
+            self._note_start(guest, OWN_STOP)
         if ha.manages(status):
             self._stop_through_ha(guest, status, must_run=must_run)
+        elif status.get("status") != "stopped":
+            self._shut_down(guest)
+        # An earlier attempt has kept the same state, unless the guest has run since.
+        is_kept = any(state.before == "rollback" for state in self.journal.facts.kept_states)
+        if not is_kept or status.get("status") != "stopped":
+            self._keep_state(guest)
         self.journal.note(rollback_task=snapshot.begin_rollback(self.pve.api, guest, self.name, self.root).text)
+
+    def _shut_down(self, guest: Guest) -> None:
+        """Shut the guest down, so that no write comes after the kept state; stop one that does not react."""
+        try:
+            power.shutdown(self.pve.api, guest, force=True, pace=self.pve.pace)
+        except TaskFailed:
+            power.stop(self.pve.api, guest, pace=self.pve.pace)
+
+    def _keep_state(self, guest: Guest) -> None:
+        """Keep the state. Raises StateNotKept, and GuestLocked if somebody has started the guest meanwhile."""
+        site, jobs_dir = self._site, self.directory.parent
+        keeper = Keeper(site=site, journal=self.journal, jobs_dir=jobs_dir, job_id=self.job_id, now=self.now())
+        keeping.keep(keeper, method.choose(site), "rollback")
+        if power.current(self.pve.api, guest).get("status") != "stopped":
+            raise GuestLocked(f"The {guest} was started while its state was being kept.")
 
     def _stop_through_ha(self, guest: Guest, status: dict[str, Any], *, must_run: bool) -> None:
         """Have HA keep the guest stopped. Raises ProxmoxError; StepFailed if HA has moved it meanwhile."""
         if status.get("status") != "stopped" and ha.state(status) != ha.FAILED:
-            power.stop(self.pve.api, guest, pace=self.pve.pace)
+            self._shut_down(guest)
         elif must_run or ha.state(status) not in HA_STOPPED:
             # Proxmox VE refuses to stop a guest that is down, although HA may keep trying to start it.
             self._request_of_ha(guest, "stopped")
@@ -243,7 +282,7 @@ class GuestRollback:
                 self._request_of_ha(guest, "started")
                 self._forget_start()
             raise
-        self._await_free(guest, HA_STOP)
+        self._await_free(guest, AFTER_STOP)
 
     def _request_of_ha(self, guest: Guest, state: str) -> None:
         ha.restore_state(self.pve.api, guest, state, pace=self.pve.pace, local_api=self.root)

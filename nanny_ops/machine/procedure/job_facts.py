@@ -12,6 +12,7 @@ from msgspec import UNSET, Struct, UnsetType, field
 from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.outside_state import OutsideState
@@ -271,8 +272,10 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     rollback_task: str = ""
     #: None if no rollback was tried.
     rolled_back: bool | None = None
-    #: The time between snapshot and rollback, whose changes of data are lost.
+    #: The time between snapshot and rollback, whose changes of data are discarded.
     discarded_seconds: int | None = None
+    #: The states that the job has kept, oldest first.
+    kept_states: list[KeptState] = field(default_factory=list)
     #: Of an ordered rollback: whether the guest ran before it or is to run after it; None until it begins.
     guest_ran: bool | None = field(name="ran", default=None)
 

@@ -21,12 +21,13 @@ from nanny_ops.errors import (
 )
 from nanny_ops.machine.procedure import preflight, protection_check, start_check, storage_room
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
+from nanny_ops.machine.procedure.kept_state import expiry
 from nanny_ops.machine.procedure.pve_guest import PveGuest
-from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
+from nanny_ops.machine.procedure.snapshot_record import BACKUPS, KEPT_STATES, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import backup, power, restore_advice, snapshot
-from nanny_ops.machine.proxmox.guest import is_unfinished
 from nanny_ops.machine.proxmox.task import Upid, has_ended
+from nanny_ops.protocol import kept_state
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
@@ -175,8 +176,10 @@ def release(context: JobContext, *, needless: bool) -> str:
         if record.name not in existing:
             context.records.remove(record)
     remaining = [record for record in recorded if record.name in existing]
+    _remove_old_kept_states(context, pve)
     for record in _stale(context, remaining, needless):
         try:
+            expiry.check_not_needed(context.directory.parent, pve.vmid, record.name)
             snapshot.delete(pve.api, guest, record.name, pace=context.pace, root=context.root)
         except SnapshotHeld as error:
             context.notes.append(error.message)
@@ -188,6 +191,26 @@ def release(context: JobContext, *, needless: bool) -> str:
         removed += 1
         _note_removed(context, record.name)
     return f"{counted(removed, 'snapshot')} of nanny-ops removed, {len(remaining) - removed} kept."
+
+
+def _remove_old_kept_states(context: JobContext, pve: PveGuest) -> None:
+    """Remove the expired kept states that no order has, as on a node that allows no ``prune``."""
+    if context.plan.keep_snapshot_hours >= ANY_AGE:
+        return
+    jobs_dir, now = context.directory.parent, context.now().timestamp()
+    for record in expiry.remove_old_streams(jobs_dir, now):
+        if record.vmid == pve.vmid:
+            _note_removed(context, record.name)
+    records = Records(jobs_dir, KEPT_STATES)
+    for record in records.of(pve.vmid):
+        if expiry.has_expired(record, now):
+            try:
+                snapshot.delete(pve.api, pve.find(), record.name, pace=context.pace, root=context.root)
+            except GuestLeftLocked as error:
+                context.remember(lock_left=error.message[:4096])
+                raise
+            records.remove(record)
+            _note_removed(context, record.name)
 
 
 def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list[Record]:
@@ -277,7 +300,7 @@ def _create_backup(context: JobContext, pve: PveGuest) -> str:
         watch=context.check_cancelled,
         cancelled=StepFailed,
     )
-    newest = _newest(
+    newest = backup.newest(
         backup.on_storage(pve.api, pve.find(), context.plan.backup_storage), Upid.parse(created.upid).started
     )
     if newest is None:
@@ -301,6 +324,8 @@ def _make_room(context: JobContext, pve: PveGuest) -> None:
     recorded = {record.name: record for record in records.of(pve.vmid)}
 
     def is_ours(entry: dict[str, Any]) -> bool:
+        if kept_state.is_description(str(entry.get("notes"))):
+            return False
         return bool(maker_of(str(entry["notes"]))) if entry.get("notes") else backup_name(entry["volid"]) in recorded
 
     try:
@@ -326,20 +351,8 @@ def _find_backup(context: JobContext, pve: PveGuest) -> dict[str, Any] | None:
         except ProxmoxError as error:  # a restore could not read the backups of an offline storage either
             context.notes.append(f"Storage {storage.get('storage')} could not be searched for backups: {error.message}")
     cutoff = context.now().timestamp() - context.plan.backup_max_age_hours * 3600
-    return _newest(backups, cutoff)
-
-
-def _newest(backups: list[dict[str, Any]], since: float) -> dict[str, Any] | None:
-    """Return the newest backup since a time that is finished, is not empty and has not failed a verification."""
-    valid = [
-        entry
-        for entry in backups
-        if int(entry.get("ctime", 0)) >= since
-        and int(entry.get("size", 0)) > 0
-        and not is_unfinished(entry)
-        and (entry.get("verification") or {}).get("state", "ok") == "ok"
-    ]
-    return max(valid, key=lambda entry: int(entry["ctime"]), default=None)
+    # A kept state is that of a broken guest.
+    return backup.newest([one for one in backups if not kept_state.is_description(str(one.get("notes")))], cutoff)
 
 
 def _continue_unprotected(context: JobContext, reason: str, *, upid: str = "") -> str:
@@ -385,6 +398,7 @@ def _note_removed(context: JobContext, name: str) -> None:
 
 def _note_strays(context: JobContext, existing: dict[str, snapshot.Snapshot], recorded: set[str]) -> None:
     strays = [name for name, item in existing.items() if item.own and name not in recorded]
+    strays = [name for name in strays if not kept_state.is_kept_state(name)]
     if strays:
         context.journal.note(strays=strays[:MAX_PATHS])
 

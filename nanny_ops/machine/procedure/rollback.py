@@ -90,6 +90,7 @@ def _roll_back(context: JobContext) -> str:
         seconds=SECONDS,
         now=lambda: context.now().timestamp(),
         revives=True,
+        backup_storage=context.plan.backup_storage,
         root=context.root,
         pmxcfs=context.pmxcfs,
     )
@@ -164,7 +165,7 @@ def _note_discarded(context: JobContext, protection: Protection) -> None:
 
 
 def _restore_snapshot(context: JobContext, steps: GuestRollback, protection: Protection, *, ran: bool) -> None:
-    """Roll the guest back, which stops it; another task is sent only if the last changed nothing. Raises StepFailed."""
+    """Keep the state and roll back; another task is sent only if the last changed nothing. Raises StepFailed."""
     until = context.pace.tick() + PATIENCE
     while True:
         try:

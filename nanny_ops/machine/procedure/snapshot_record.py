@@ -11,8 +11,8 @@ from pathlib import Path
 from nanny_ops.machine.system import atomic_file
 
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{1,39}")
-#: The folders of the records of snapshots, and of those of backups.
-FOLDER, BACKUPS = "snapshots", "backups"
+#: The folders of the records of snapshots, of backups, and of kept states, which no count of snapshots includes.
+FOLDER, BACKUPS, KEPT_STATES = "snapshots", "backups", "kept-states"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -28,6 +28,9 @@ class Record:
     #: The size and time of each file with state outside the snapshot, and the node's mount of each bind mount's source.
     stamps: dict[str, str] = field(default_factory=dict)
     sources: dict[str, str] = field(default_factory=dict)
+    #: Of a kept state in ZFS streams: the snapshot from which its changes count, and the folders of its files.
+    base: str = ""
+    folders: list[str] = field(default_factory=list)
 
 
 class Records:
@@ -41,22 +44,22 @@ class Records:
         """Write a record to disk. Raises OSError."""
         self._folder.mkdir(mode=0o700, exist_ok=True)
         # An agent that has gone back to 0.5 skips a record with a field that it does not know.
-        fields = {name: value for name, value in asdict(record).items() if value != {}}
+        fields = {name: value for name, value in asdict(record).items() if value not in ({}, [], "")}
         atomic_file.replace(self._path(record), json.dumps(fields).encode())
 
     def remove(self, record: Record) -> None:
         """Delete the record of a snapshot that does not exist any more. Raises OSError."""
         self._path(record).unlink(missing_ok=True)
 
-    def of(self, vmid: int) -> list[Record]:
-        """Return the records of a guest, oldest first; unreadable files are skipped."""
+    def of(self, vmid: int | None) -> list[Record]:
+        """Return the records of a guest, or of all, oldest first; unreadable files are skipped."""
         records = []
-        for path in sorted(self._folder.glob(f"{vmid}.*.json")):
+        for path in sorted(self._folder.glob(f"{vmid or '*'}.*.json")):
             try:
                 record = Record(**json.loads(path.read_text()))
             except (OSError, ValueError, TypeError):
                 continue
-            if record.vmid == vmid and _NAME.fullmatch(record.name):
+            if vmid in (record.vmid, None) and _NAME.fullmatch(record.name):
                 records.append(record)
         return sorted(records, key=lambda record: (record.made, record.name))
 

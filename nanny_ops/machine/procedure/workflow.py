@@ -168,6 +168,7 @@ class Workflow:
             protection=protection.get_protection(context),
             rolled_back=facts.rolled_back,
             discarded_seconds=facts.discarded_seconds if facts.rolled_back else None,
+            kept_states=facts.kept_states,
             found=facts.state_before,
             left_in=guest_state.left_in(context),
             pending_changes=facts.pending_changes,

@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 from nanny_ops.errors import BackupFreezes, BackupLimit, ProxmoxError, TaskFailed
 from nanny_ops.machine.proxmox import snapshot, task
-from nanny_ops.machine.proxmox.guest import to_int
+from nanny_ops.machine.proxmox.guest import is_unfinished, to_int
 from nanny_ops.machine.proxmox.power import Guest, await_idle
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace, Upid, abort, follow
 
@@ -94,6 +94,19 @@ def on_storage(api: Api, guest: Guest, storage: str) -> list[dict[str, Any]]:
         for entry in listed
         if to_int(entry.get("vmid")) == guest.vmid and entry.get("subtype", guest.kind) == guest.kind
     ]
+
+
+def newest(backups: list[dict[str, Any]], since: float) -> dict[str, Any] | None:
+    """Return the newest backup since a time that is finished, is not empty and has not failed a verification."""
+    valid = [
+        entry
+        for entry in backups
+        if int(entry.get("ctime", 0)) >= since
+        and int(entry.get("size", 0)) > 0
+        and not is_unfinished(entry)
+        and (entry.get("verification") or {}).get("state", "ok") == "ok"
+    ]
+    return max(valid, key=lambda entry: int(entry["ctime"]), default=None)
 
 
 def in_the_way(api: Api, guest: Guest, storage: str, is_ours: Callable[[dict[str, Any]], bool]) -> list[str]:

@@ -12,6 +12,7 @@ from typing import Any
 
 from nanny_ops.errors import MachineError, ProxmoxError
 from nanny_ops.machine.run import run
+from nanny_ops.protocol.kept_state import STREAM, is_kept_state
 from nanny_ops.protocol.pve.protection import MAX_SERIES, StorageSetup
 from nanny_ops.protocol.snapshot import PREFIX
 
@@ -99,7 +100,12 @@ def newer_than(dataset: str, name: str) -> list[str]:
     """Return the names of the snapshots that keep a dataset from a rollback to ``name``. Raises ProxmoxError."""
     names = [snapshot.name for snapshot in list_snapshots(dataset)]
     newer = names[names.index(name) + 1 :] if name in names else []
-    return [other for other in newer if not other.startswith(_REPLICATION)]
+    return [other for other in newer if not other.startswith(_REPLICATION) and not is_stream_source(other)]
+
+
+def is_stream_source(name: str) -> bool:
+    """Return whether a snapshot exists only while a stream is written; the next stream removes one that is left."""
+    return is_kept_state(name) and name.endswith(STREAM)
 
 
 def series_by_guest(storages: Iterable[Mapping[str, Any]], now: float) -> dict[str, list[str]]:

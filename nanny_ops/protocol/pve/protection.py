@@ -7,7 +7,8 @@ from typing import Annotated, Any
 
 from annotated_types import MaxLen
 
-from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, TRUE, disk_size
+from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, TRUE, backup_gaps, disk_size, named_storages
+from nanny_ops.protocol.text.plural import first_of
 
 #: The share of a storage that stays free beside a snapshot, and the most bytes that this may come to.
 RESERVE, MAX_RESERVE = 0.02, 50 * 1024**3
@@ -127,6 +128,25 @@ def series_warning(patterns: Sequence[str]) -> str:
         "snapshot blocks a rollback until you remove it; exclude the disks in that tool, or pause the tool during the "
         "patch."
     )
+
+
+def why_only_backup(setups: Sequence[StorageSetup]) -> str:
+    """Return why only a backup can keep a guest's state and leave a rollback possible; empty if more can.
+
+    A second snapshot prevents the rollback on some storages. Streams replace it if all volumes are on the node's ZFS.
+    """
+    names = [setup.name for setup in setups if setup.is_newest_only]
+    if not names or all(setup.type == "zfspool" for setup in setups):
+        return ""
+    return f"A second snapshot would prevent the rollback on {named_storages(names)}."
+
+
+def why_no_backup(config: Mapping[str, Any], storage: str) -> str:
+    """Return why a backup on ``storage`` cannot keep the state of all volumes of a guest; empty if it can."""
+    if not storage:
+        return "No storage is available for a backup."
+    volumes = {key: value for key, value in config.items() if not str(value).startswith("/")}
+    return f"A backup would lack {first_of(gaps, 3)}." if (gaps := backup_gaps(volumes)) else ""
 
 
 def is_copied_first(guest_kind: str, status: str, storage_types: Iterable[str]) -> bool:

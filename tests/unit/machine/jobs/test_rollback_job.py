@@ -53,9 +53,9 @@ class Bench:
 @pytest.mark.parametrize(
     ("state", "changes"),
     [
-        ({}, ["rollback", "start"]),
-        ({"running": False}, ["rollback"]),
-        ({"ha": "started"}, ["stop", "rollback", "start"]),
+        ({}, ["shutdown", "snapshot", "rollback", "start"]),
+        ({"running": False}, ["snapshot", "rollback"]),
+        ({"ha": "started"}, ["shutdown", "snapshot", "rollback", "start"]),
     ],
 )
 def test_the_guest_is_left_as_it_was_found(tmp_path: Path, state: dict[str, Any], changes: list[str]) -> None:
@@ -114,7 +114,8 @@ def test_the_next_supervisor_follows_the_task_and_starts_the_guest(tmp_path: Pat
     with pytest.raises(Killed):
         bench.run()
     assert bench.to_start == [101]
-    assert (bench.run()[0], bench.changes, bench.node.running) == ("ok", ["rollback", "start"], True)
+    assert (bench.run()[0], bench.node.running) == ("ok", True)
+    assert bench.changes == ["shutdown", "snapshot", "rollback", "start"]
 
 
 def test_no_rollback_begins_while_another_job_has_the_guest(tmp_path: Path) -> None:
@@ -223,8 +224,8 @@ def test_no_rollback_uses_a_snapshot_whose_creation_or_removal_has_failed(tmp_pa
 
 
 @pytest.mark.parametrize("running", [True, False])
-@pytest.mark.parametrize(("active", "outcome"), [(1, "ok"), (0, "blocked")])
-def test_a_rollback_needs_the_storage_of_a_disk_that_only_the_snapshot_has(
+@pytest.mark.parametrize(("active", "outcome"), [(1, "refused"), (0, "blocked")])
+def test_no_rollback_changes_a_detached_disk_whose_state_no_snapshot_would_keep(
     tmp_path: Path, running: bool, active: int, outcome: str
 ) -> None:
     bench = Bench(tmp_path, running=running)
@@ -234,5 +235,6 @@ def test_a_rollback_needs_the_storage_of_a_disk_that_only_the_snapshot_has(
     }
     get = bench.node.get
     bench.node.get = lambda path, **more: answers.get(path) or get(path, **more)
-    assert bench.run()[0] == outcome
-    assert ("rollback" in bench.changes) is bool(active)
+    found, reason = bench.run()
+    assert (found, bench.changes) == (outcome, [])
+    assert ("slow:vm-101-disk-1, which is no longer attached" if active else "slow is not active") in reason

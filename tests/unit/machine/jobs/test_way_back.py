@@ -61,6 +61,7 @@ class Node:
         self.guests, self.pool = self.pve.state.guests, self.pve.state.storages["local-lvm"]
         for vmid, name in SNAPSHOTS.items():
             self.guests[vmid].snapshots[name]["description"] = description("patch-1")
+        self.guests[ON_ZFS].conf["mp0"] += ",backup=1"  # only a backup keeps the state on two kinds of storage
         self.api, self.pace = Client(self.pve, "pve1", ADMIN), self.pve.access().pace
         self.jobs = folder / "jobs"
         self.jobs.mkdir()
@@ -80,6 +81,7 @@ class Node:
             timeout_seconds=600,
             start=start,
             is_unattended=is_unattended,
+            backup_storage="local",
         )
         directory = self.directory()
         return RollbackRun(directory, job, Journal(directory), lambda _: self.api, self.pace, root=self.api).execute()
@@ -91,7 +93,7 @@ class Node:
 
     def patch(self, vmid: int) -> JobContext:
         """Return a patch job that has made its snapshot."""
-        context = Play(self.folder, Plan(protect="require-snapshot"), GuestNode(vmid)).context()
+        context = Play(self.folder, Plan(protect="require-snapshot", backup_storage="local"), GuestNode(vmid)).context()
         made = Protection(kind="snapshot", name=SNAPSHOTS[vmid], ours=True)
         context.journal.note(state_before="running", protection=made)
         return replace(context, pve=PveGuest(self.api, "pve1", vmid, self.pace), pace=self.pace, root=self.api)

@@ -142,7 +142,7 @@ def changes(play: Play) -> list[str]:
 def test_an_ha_guest_is_stopped_through_ha_before_the_rollback(tmp_path: Path) -> None:
     play = Play(tmp_path, PLAN, GuestNode(ha="started"))
     assert "as healthy as before" in rollback.roll_back(prepared(play))
-    assert (changes(play), play.node.ha) == (["stop", "rollback", "start"], "started")
+    assert (changes(play), play.node.ha) == (["shutdown", "snapshot", "rollback", "start"], "started")
 
 
 def test_an_ha_guest_runs_again_if_the_rollback_fails(tmp_path: Path) -> None:
@@ -156,14 +156,14 @@ def test_an_ha_guest_runs_again_if_the_rollback_fails(tmp_path: Path) -> None:
 def test_a_slow_rollback_is_sent_once_and_followed_to_its_end(tmp_path: Path, seconds: int) -> None:
     play = Play(tmp_path, PLAN, GuestNode(takes={"vzrollback": seconds}))
     assert "as healthy as before" in rollback.roll_back(prepared(play))
-    assert changes(play) == ["rollback", "start"]
+    assert changes(play) == ["shutdown", "snapshot", "rollback", "start"]
 
 
 def test_a_rollback_that_never_ends_is_not_repeated_and_the_start_is_left_for_later(tmp_path: Path) -> None:
     play = Play(tmp_path, PLAN, GuestNode(takes={"vzrollback": 10**6}))
     with pytest.raises(StepFailed, match="its result is unknown"):
         rollback.roll_back(prepared(play))
-    assert (changes(play), pending(play)) == (["rollback"], [101])
+    assert (changes(play), pending(play)) == (["shutdown", "snapshot", "rollback"], [101])
 
 
 @pytest.mark.parametrize(

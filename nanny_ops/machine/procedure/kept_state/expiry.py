@@ -1,0 +1,39 @@
+"""Remove kept states from a node, and spare the snapshots that they need."""
+
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from nanny_ops.errors import SnapshotHeld
+from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
+from nanny_ops.machine.proxmox import zfs_stream
+from nanny_ops.protocol.kept_state import LIFETIME
+
+
+def has_expired(record: Record, now: float) -> bool:
+    """Return whether a kept state has had its time."""
+    return now - record.made > LIFETIME.total_seconds()
+
+
+def check_not_needed(jobs_dir: Path, vmid: int, name: str) -> None:
+    """Raise SnapshotHeld if a stream can only be read together with this snapshot."""
+    for record in Records(jobs_dir, KEPT_STATES).of(vmid):
+        if record.base == name and any(Path(folder).exists() for folder in record.folders):
+            raise SnapshotHeld(f"Snapshot {name} stays for now, since the kept state {record.name} needs it.")
+
+
+def remove_stream(records: Records, record: Record) -> None:
+    """Delete the files of a stream, and its record. Raises OSError."""
+    for folder in filter(zfs_stream.is_folder, map(Path, record.folders)):
+        with suppress(FileNotFoundError):
+            shutil.rmtree(folder)
+    records.remove(record)
+
+
+def remove_old_streams(jobs_dir: Path, now: float) -> list[Record]:
+    """Delete and return the expired streams of all guests, also of those that have left the node. Raises OSError."""
+    records = Records(jobs_dir, KEPT_STATES)
+    old = [record for record in records.of(None) if record.folders and has_expired(record, now)]
+    for record in old:
+        remove_stream(records, record)
+    return old

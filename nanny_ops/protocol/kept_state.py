@@ -1,0 +1,64 @@
+"""The state of a guest that is kept before a rollback or a downgrade, so that its files can be recovered."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Annotated, Literal
+
+from annotated_types import MaxLen
+
+from nanny_ops.protocol.snapshot import PREFIX
+
+DAYS = 14
+LIFETIME = timedelta(days=DAYS)
+#: Kept states in one report, and characters of a line of shell.
+MAX_STATES, MAX_COMMAND = 16, 8192
+#: What follows the prefix in the name of a kept state, and what ends the name of a ZFS stream.
+KEPT, STREAM = "kept-", "-zfs"
+_NOTE = "nanny-ops keeps this state"
+
+#: ``stream``: the changes since a snapshot, in files that ``zfs send`` has written.
+Method = Literal["snapshot", "stream", "backup"]
+Change = Literal["rollback", "downgrade"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class KeptState:
+    """The state of a guest's volumes just before a rollback or a downgrade."""
+
+    #: The name of the snapshot or stream, or the volume of the backup.
+    name: Annotated[str, MaxLen(512)]
+    method: Method
+    before: Change
+    #: In UTC.
+    made_at: Annotated[str, MaxLen(64)]
+    #: The node on which the commands must run.
+    node: Annotated[str, MaxLen(255)] = ""
+    #: The snapshot without which a stream cannot be read.
+    base: Annotated[str, MaxLen(64)] = ""
+    #: The line of shell that makes the files readable in ``folder``, and the one that undoes that.
+    open_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
+    close_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
+    folder: Annotated[str, MaxLen(255)] = ""
+
+
+KeptStates = Annotated[list[KeptState], MaxLen(MAX_STATES)]
+
+
+def is_kept_state(name: str) -> bool:
+    """Return whether a name is that of a kept snapshot or stream."""
+    return name.startswith(PREFIX + KEPT)
+
+
+def method_of(name: str) -> Method:
+    """Return how a state was kept, by its name."""
+    return "backup" if ":" in name else "stream" if name.endswith(STREAM) else "snapshot"
+
+
+def description(operation_id: str, before: Change) -> str:
+    """Return the description of a kept snapshot, or the note of a kept backup; ``snapshot.maker_of`` reads it."""
+    return f"Made before operation {operation_id}; {_NOTE} from before a {before} for {DAYS} days."
+
+
+def is_description(text: str) -> bool:
+    """Return whether a description or note is that of a kept state."""
+    return f"; {_NOTE} " in text
