@@ -55,6 +55,8 @@ def record_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Count the end of a started order: a technical failure increments its agent's count, anything else resets it."""
     if not find(order.kind).limited or order.started_at is None or order.outcome == Outcome.CANCELLED:
         return
+    if not find(order.kind).is_paused_with_node(order):
+        return
     if order.verdict and msgspec.convert(order.verdict, TargetVerdict).reason("moved"):  # it says nothing of the node
         return
     breaker_store.lock(tx, order.agent_id)
@@ -83,7 +85,8 @@ def sweep(tx: Tx, rest: Pause, now: datetime) -> list[breaker_store.Breaker]:
 
 def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: datetime) -> str:
     """Return why a step of a parent must wait for its node; empty if not. ``busy``: another order runs there."""
-    row = breaker_store.get(tx, order.agent_id) if order.parent_id else None
+    is_affected = order.parent_id and find(order.kind).is_paused_with_node(order)
+    row = breaker_store.get(tx, order.agent_id) if is_affected else None
     if row is None or row.failures < rest.failures:
         return ""
     until = row.failed_at + rest.pause

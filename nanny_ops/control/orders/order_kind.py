@@ -75,6 +75,11 @@ class OrderKind(Generic[Request, Result, Response]):
     #: Whether an agent that sends no claim reports a result.
     reports_without_claim = True
 
+    def is_paused_with_node(self, order: StoredOrder) -> bool:
+        """Return whether an order counts towards the pause of its node, and waits during that pause."""
+        del order
+        return True
+
     def authorize(self, person: Person, team_id: str) -> None:
         """Check that a person may cancel such orders of a team. Raises Forbidden."""
         person.require(team_id, "operator", "patch")

@@ -287,6 +287,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         """Store whether an upgrade waits for a repair. Raises ValidationFailed."""
         return repair_wait.record(tx, order, renewal.repair_wait, now)
 
+    def is_paused_with_node(self, order: StoredOrder) -> bool:
+        """Leave out the steps of a downgrade or a search: they repair a guest, and have pauses of their own."""
+        return not patch_downgrade.is_step(order)
+
     def is_idle(self, order: StoredOrder) -> bool:
         """Return whether it waits for a repair."""
         return repair_wait.of(order) is not None
