@@ -59,25 +59,22 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
     def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
         """Place no further step. A running step is finished, because a stopped dpkg would leave the target worse.
 
-        A search still installs all updates again, and that order is never withdrawn.
+        A search still brings the target into its last state, and that order is never withdrawn.
         """
         if order.status not in OPEN:
             return None
         progress = replace(order.result_as(Progress), is_cancelled=True)
-        is_search = order.request_as(DowngradeSpec).search
+        spec = order.request_as(DowngradeSpec)
         step = order_store.find(tx, progress.orders[-1]) if progress.step else None
         is_restoring = progress.search is not None and progress.search.ending is not None
         if step is not None and step.status in (Status.PENDING, Status.DELIVERED) and not is_restoring:
             lifecycle.cancel(tx, step, "The downgrade was cancelled.", now)
         if progress.search is not None:
-            progress.search.question = None
+            progress.search.question = progress.search.paused_until = None
         lifecycle.log_audit(tx, order, "cancel", now)
         wakeup_store.add(tx, order, now)
-        reason = (
-            "The search ends after it has installed all updates again."
-            if is_search
-            else "The downgrade ends after this step."
-        )
+        last = "returned to versions that work" if spec.repaired_by else "installed all updates again"
+        reason = f"The search ends after it has {last}." if spec.search else "The downgrade ends after this step."
         return lifecycle.change(tx, order, result=msgspec.to_builtins(progress), reason=reason)
 
     def describe(self, order: StoredOrder) -> dict[str, Any]:

@@ -101,7 +101,7 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Setti
     spec = DowngradeSpec(**vars(request), name=machine.name, place=machine.place, options=terms)
     drafts = steps.Drafts(tx, machine, spec, "", now)
     if updates:
-        first = drafts.step(updates, []) if request.search else drafts.downgrade(updates)
+        first = drafts.step(updates, [], progress.search) if progress.search else drafts.downgrade(updates)
         warnings += first.spec.warnings
     if progress.symptoms:
         drafts.check(progress.symptoms)  # refuses an invalid probe before anything is changed

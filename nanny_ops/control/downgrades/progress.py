@@ -35,16 +35,22 @@ class DowngradeSpec(DowngradeRequest):
     warnings: list[str] = field(default_factory=list)
     #: For the kernel of a node: the kernel to pin, or empty if there is nothing to do. None for packages.
     kernel: str | None = None
+    #: For a search that started by itself: the task whose downgrade has repaired the guest.
+    repaired_by: str = ""
 
 
 @dataclass(frozen=True)
 class Ending:
-    """The result of a search that found no faulty update. It is reported after all updates are installed again."""
+    """The result of a search that found no faulty update. It is reported once the target has its last state."""
 
     outcome: Outcome
     record: ResultRecord
     symptom: SymptomState = "unknown"
     cleared: list[str] = field(default_factory=list)
+    #: The sources that stay downgraded; only an automatic search leaves any.
+    downgraded: list[str] = field(default_factory=list)
+    #: Whether it follows from the test results, and not from a failed step, a deadline or a cancellation.
+    is_finding: bool = False
 
 
 @dataclass(kw_only=True)
@@ -55,6 +61,18 @@ class SearchProgress:
     candidates: list[RecentUpdate] = field(default_factory=list)
     groups: list[Group] = field(default_factory=list)
     left_out: dict[str, str] = field(default_factory=dict)
+    #: The source that is tested alone first, such as the failing program's own package; empty without one.
+    suspect: str = ""
+    #: The services that fail, and the other services that each step restarts too.
+    failing: list[str] = field(default_factory=list)
+    restarts: list[str] = field(default_factory=list)
+    #: The failing services that the last step has left running with another version than the installed one.
+    stale: list[str] = field(default_factory=list)
+    #: The keys of the failures that show only some time after a restart, and of the crashes that belong to them.
+    delayed: list[str] = field(default_factory=list)
+    crashes: list[str] = field(default_factory=list)
+    #: For such a failure: the seconds that each test after a change has lasted, by its index in ``steps``.
+    durations: dict[int, int] = field(default_factory=dict)
     #: The keys of the failures that were open at the start, and those that the last check showed as ended.
     reported: list[str] = field(default_factory=list)
     ended: list[str] = field(default_factory=list)
@@ -70,6 +88,11 @@ class SearchProgress:
     wanted: list[str] = field(default_factory=list)
     #: Whether a step was lost or interrupted, so that some of ``Progress.on_trial`` may be installed.
     is_uncertain: bool = False
+    #: What dpkg has left unfinished in a step; empty if it has not, or if a later step has repaired that.
+    unfinished: str = ""
+    #: How often in a row the search has waited for its target, and the end of the present pause.
+    pauses: int = 0
+    paused_until: datetime | None = None
     #: When the current test began, whether a check has run since the last change, and why a test was last unclear.
     testing_since: datetime | None = None
     is_checked: bool = False
@@ -79,9 +102,10 @@ class SearchProgress:
     answer: SearchAnswer | None = None
     #: The sources that are confirmed as faulty.
     faulty: list[str] = field(default_factory=list)
-    #: Set while the search installs all updates again; with the failed attempts, and how the last one failed.
+    #: Set while the search brings the target into its last state; and how the last attempt at that failed.
     ending: Ending | None = None
-    failed_restores: int = 0
+    is_ending_placed: bool = False
+    has_given_up: bool = False
     restore_failure: ResultRecord | None = None
 
 

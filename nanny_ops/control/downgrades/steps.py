@@ -9,7 +9,7 @@ from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import symptoms
 from nanny_ops.control.downgrades.machine import Machine
-from nanny_ops.control.downgrades.progress import DowngradeSpec
+from nanny_ops.control.downgrades.progress import DowngradeSpec, SearchProgress
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -18,6 +18,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
+from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.protocol.agents.policy import how_to_allow
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
@@ -32,12 +33,20 @@ LIFETIME = timedelta(hours=1)
 
 
 def options_for(tx: Tx, machine: Machine, request: DowngradeRequest, updates: Sequence[RecentUpdate]) -> PatchOptions:
-    """Return the careful options, with the admin's own choices in the patch that has installed the newest update.
+    """Return the options for a request, by the patch that has installed the newest update."""
+    newest = max(updates, key=lambda one: one.installed_at, default=None)
+    patch = order_store.get(tx, newest.patch_id, "patch", [machine.agent.team_id]) if newest else None
+    found = options_of(patch, is_guest=machine.target.vmid is not None)
+    if request.allow_vendor and found.protect not in ("none", "require-snapshot"):
+        return replace(found, backup_storage=found.backup_storage or ANY_STORAGE, backup_max_age_hours=0)
+    return found
+
+
+def options_of(patch: StoredOrder | None, *, is_guest: bool) -> PatchOptions:
+    """Return the careful options, with the admin's own choices in a patch.
 
     Its hooks are left out: one that expects a working service would keep the repair from a broken guest.
     """
-    newest = max(updates, key=lambda one: one.installed_at, default=None)
-    patch = order_store.get(tx, newest.patch_id, "patch", [machine.agent.team_id]) if newest else None
     own = patch.request_as(PatchOptions) if patch else PatchOptions(backup_storage=ANY_STORAGE)
     found = PatchOptions(
         rollback=own.rollback,
@@ -46,13 +55,8 @@ def options_for(tx: Tx, machine: Machine, request: DowngradeRequest, updates: Se
         restart_services=True,
         restart_except=own.restart_except,
     )
-    if machine.target.vmid is None:
-        return found
     protect = "prefer-snapshot" if own.protect == "none" else own.protect
-    found = replace(found, protect=protect, backup_storage=own.backup_storage)
-    if request.allow_vendor and protect != "require-snapshot":
-        return replace(found, backup_storage=own.backup_storage or ANY_STORAGE, backup_max_age_hours=0)
-    return found
+    return replace(found, protect=protect, backup_storage=own.backup_storage) if is_guest else found
 
 
 def require_search_steps(tx: Tx, machine: Machine) -> None:
@@ -77,18 +81,21 @@ class Drafts:
     author: str
     now: datetime
 
-    def step(self, downgrade: Sequence[RecentUpdate], restore: Sequence[RecentUpdate]) -> StoredOrder:
+    def step(
+        self, downgrade: Sequence[RecentUpdate], restore: Sequence[RecentUpdate], search: SearchProgress
+    ) -> StoredOrder:
         """Return one step of a search, which downgrades some updates and installs downgraded updates again.
 
-        The node takes one snapshot or backup for the whole search. A step that only restores updates needs none, and
-        neither the node's rules for downgrades nor an exclusion stop it: a search must be able to end.
+        The node keeps the guest's state once for the whole search, in its first step. A step that returns to the state
+        at the start needs no such copy, and an exclusion does not stop it: a search must be able to end.
         """
         require_search_steps(self.tx, self.machine)
         options = replace(self.spec.options, rollback="never", probes=[], bake_seconds=0)
-        request = self._request("apply", options)
-        if downgrade:
-            self._require_downgrades(downgrade)
-        else:
+        request = self._request("apply", replace(options, repair=bool(search.unfinished)))
+        is_way_back = search.ending is not None or bool(downgrade) == bool(self.spec.repaired_by)
+        if downgrade or not is_way_back:  # a reinstallation that could not be undone would leave the guest broken
+            self._require_downgrades(downgrade or restore)
+        if is_way_back:
             request = replace(request, protect="none", ignore_exclusion=True)
         order = self._draft(request)
         wanted = Downgrade(
@@ -98,7 +105,10 @@ class Drafts:
             allow_vendor=self.spec.allow_vendor,
             is_search_step=True,
         )
-        return order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=self._broken))
+        # A running database may have data only in its memory, and the script sees whether it needs a restart.
+        further = [name for name in (*search.failing, *search.restarts) if not DATABASE.search(name)]
+        services = list(dict.fromkeys([*self._broken, *further]))
+        return order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=services))
 
     def downgrade(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
         """Return the patch that takes updates back."""
@@ -115,6 +125,13 @@ class Drafts:
         """Return the dry run that looks for some symptoms."""
         order = self._draft(self._request("dry-run", PatchOptions(probes=self.spec.probes)))
         return order.with_request(symptoms.as_check(self.tx, self.machine, order.request_as(PatchSpec), wanted))
+
+    def health_check(self, patch_id: str) -> StoredOrder:
+        """Return the dry run that repeats the health check of a patch."""
+        options = PatchOptions(probes=self.spec.options.probes, undo_losses=True)
+        order = self._draft(replace(self._request("dry-run", options), ignore_exclusion=True))
+        spec = replace(order.request_as(PatchSpec), verifies=patch_id, dry_run_probes=True, regression_check=None)
+        return order.with_request(spec)
 
     def _require_downgrades(self, updates: Sequence[RecentUpdate]) -> None:
         agent = self.machine.agent

@@ -20,17 +20,20 @@ from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
-from nanny_ops.protocol.logic.health import SERVICES
+from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.regression import MAX_ENTRIES, RegressionOrder
 
 #: The keys of the damage that a patch has left, and of the request's own probes; a regression has a key of its own.
 DAMAGE, PROBES = "@damage", "@probes"
+#: The key of the health check of a patch, which is the test of an automatic search.
+HEALTH = "@health"
 #: The symptoms of one service that begin within this time are one failure.
 SAME_ONSET = timedelta(hours=1)
 #: Characters of the reason of a failed probe.
 MAX_REASON = 300
-_TOO_RARE = "the failure is so rare that its absence during a search would prove nothing"
+TOO_RARE = "the failure is so rare that its absence during a search would prove nothing"
+_STATES: dict[str, SymptomState] = {"as_before": "ended", "worse": "stays"}
 
 
 def known(tx: Tx, machine: Machine) -> dict[str, str]:
@@ -98,6 +101,8 @@ def read(
 ) -> dict[str, SymptomState]:
     """Return the state of each symptom by a check that has ended, and record a repair that it has shown."""
     report = restored(patch_store.report_of(tx, check.id) or {})
+    if HEALTH in wanted:
+        return {HEALTH: _STATES.get(health_of(tx, check).state, "unknown")}
     test = SymptomCheck.read(tx, check)
     found = {one.key: test.result(one, changed_at) for one in test.seen.regressions if one.key in wanted}
     found[PROBES] = _of_probes(report)
@@ -108,15 +113,29 @@ def read(
     return {key: found.get(key, "unknown") for key in wanted}
 
 
+def health_of(tx: Tx, check: StoredOrder) -> health.Health:
+    """Return how a check has found its target, compared with the state before the patch that it verifies."""
+    report, patch = (
+        restored(patch_store.report_of(tx, key) or {}) for key in (check.id, check.request_as(PatchSpec).verifies)
+    )
+    changes = report.service_changes or ()
+    if lost := [one.text for one in changes if one.lost]:  # also a service that runs, and would not start again
+        return health.Health("worse", "; ".join(lost))
+    return health.compare(report.probes, health.excused_by(patch), changes, report.watch)
+
+
 def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
     """Return a clause on a test that cannot have a result, however long a search waits; empty for any other test."""
+    if HEALTH in wanted:
+        found = health_of(tx, check)
+        return "" if found.state in _STATES else f"the health check has no result. {found.reason}".strip()
     if not set(wanted) <= {DAMAGE, PROBES}:
         test = SymptomCheck.read(tx, check)
         lead = [one for one in test.seen.regressions if one.key == next(iter(wanted))]
-        return _TOO_RARE if test.is_first and any(map(test.is_too_rare, lead)) else ""
+        return TOO_RARE if test.is_first and any(map(test.is_too_rare, lead)) else ""
     probes = restored(patch_store.report_of(tx, check.id) or {}).probes
     # After the loss of its baseline, "services" has no result and can still show a repair.
-    unread = [one for one in probes if one.healthy is None and one.name != SERVICES]
+    unread = [one for one in probes if one.healthy is None and one.name != health.SERVICES]
     return f"the probe {unread[0].name} has no result. {unread[0].reason}".strip() if unread else ""
 
 

@@ -1,7 +1,8 @@
 """Choose the next step of a search from its stored results, so that a restart loses nothing.
 
 A state is the set of downgraded source packages. The algorithm runs from its start each time, and stops at the first
-state whose result it does not have yet.
+state whose result it does not have yet. An update is found only after the failure has returned with it, and has ended
+without it a second time, so one wrong result never convicts an update.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -39,19 +40,28 @@ class Conclusion:
     sources: State = frozenset()
 
 
-def max_tests(count: int) -> int:
+def max_tests(count: int, *, has_suspect: bool = False) -> int:
     """Return the most tests that one faulty update among this many groups needs, if all results are clear."""
-    return 3 + (count - 1).bit_length()
+    return 4 if count == 1 else 5 + has_suspect + (count - 1).bit_length()
 
 
 def next_step(
-    groups: Sequence[Group], steps: Sequence[SearchStep], refused: Iterable[Collection[str]] = ()
+    groups: Sequence[Group], steps: Sequence[SearchStep], refused: Iterable[Collection[str]] = (), suspect: str = ""
 ) -> Trial | Conclusion:
-    """Return what follows the finished tests. ``refused`` lists the states that apt could not install."""
+    """Return what follows the finished tests.
+
+    ``refused`` lists the states that apt could not install. The source ``suspect`` is tested alone before all others.
+    """
     try:
-        return _Bisection(groups, steps, refused).run()
+        return _Bisection(groups, steps, refused).run(suspect)
     except _Stop as error:
         return error.step
+
+
+def smallest_working(steps: Sequence[SearchStep]) -> State | None:
+    """Return the state with the fewest downgrades that has passed a test and failed none; None without one."""
+    passed, failed = ({frozenset(one.downgraded) for one in steps if one.result == of} for of in ("works", "fails"))
+    return min(passed - failed, key=lambda state: (len(state), sorted(state)), default=None)
 
 
 class _Stop(Exception):
@@ -73,37 +83,50 @@ class _Bisection:
         #: The clear results that the algorithm has read so far, in its own order.
         self._seen: list[tuple[State, bool]] = []
 
-    def run(self) -> Conclusion:
+    def run(self, suspect: str) -> Conclusion:
         if self._require(ALL_INSTALLED):
             return Conclusion("not_failing")
-        if not self._require(_sources(self._groups)):
+        groups = self._narrowed(suspect)
+        if not self._require(_sources(groups)):
             return Conclusion("not_fixed")
-        first = self._locate(self._groups, ALL_INSTALLED)
-        found = self._found(first)
-        if self._have_all_passed(1):
-            # Every test since the first has passed, which is also what a failure that ended by itself looks like.
-            if self._require(ALL_INSTALLED):
-                return Conclusion("not_returned")
-            if (found.downgraded, True) in self._seen and len(self._seen) >= max_tests(len(self._groups)):
-                return self._checked(found)
-        if self._require(found.downgraded, found.sources):
-            return self._checked(found)
-        return self._with_second(first)
+        first = self._locate(groups, ALL_INSTALLED)
+        if self._require(self._found(first).downgraded, _sources([first])):
+            return self._confirmed(first)
+        return self._with_second(groups, first)
 
-    def _with_second(self, first: Group) -> Conclusion:
+    def _narrowed(self, suspect: str) -> Sequence[Group]:
+        """Return the suspect and the updates that need it if their downgrade ends the failure, and else all groups."""
+        own = [one for one in self._groups if suspect in one.sources]
+        state = self._found(*own).downgraded
+        if own and self._test(state):
+            return [one for one in self._groups if state.issuperset(one.sources)]
+        return self._groups
+
+    def _with_second(self, groups: Sequence[Group], first: Group) -> Conclusion:
         """Search the updates that were still downgraded when the first faulty update brought the failure back."""
         base = self._found(first).downgraded
-        rest = [one for one in self._groups[self._groups.index(first) + 1 :] if base.isdisjoint(one.sources)]
+        rest = [one for one in groups[groups.index(first) + 1 :] if base.isdisjoint(one.sources)]
         if not rest:
             return Conclusion("unreliable")
-        start = len(self._seen)
         second = self._locate(rest, base)
-        if self._have_all_passed(start) and self._require(base):  # the one failed test was wrong
-            return Conclusion("unreliable")
-        for found in (self._found(second), self._found(first, second)):
-            if self._require(found.downgraded, found.sources):
-                return self._checked(found)
+        for faulty in ([second], [first, second]):
+            if self._require(self._found(*faulty).downgraded, _sources(faulty)):
+                return self._confirmed(*faulty)
         return Conclusion("unreliable")
+
+    def _confirmed(self, *faulty: Group) -> Conclusion:
+        """Repeat the deciding tests: the failure must return with each faulty update, and end again without them."""
+        found = self._found(*faulty)
+        for group in faulty:
+            state = found.downgraded.difference(group.sources)
+            if self._require(state, found.sources, again=True):
+                # If all tests since the first have passed, the failure may have ended by itself.
+                has_ended = all(works for _, works in self._seen[1:])
+                has_ended = has_ended and (not state or self._require(ALL_INSTALLED, again=True))
+                return Conclusion("not_returned" if has_ended else "unreliable")
+        self._require(found.downgraded, found.sources, again=True)
+        results = {*self._seen, *self._unread}  # with the tests that the algorithm did not ask for
+        return Conclusion("unreliable") if any((state, not works) in results for state, works in results) else found
 
     def _locate(self, groups: Sequence[Group], base: State) -> Group:
         """Return the group whose installation brings the failure back, while ``base`` stays downgraded."""
@@ -121,25 +144,19 @@ class _Bisection:
                 return group
         raise _Stop(Conclusion("undecided", sources=_sources(groups[works:fails])))
 
-    def _have_all_passed(self, start: int) -> bool:
-        return all(works for _, works in self._seen[start:])
-
     def _found(self, *faulty: Group) -> Conclusion:
         sources = _sources(faulty)
         return Conclusion("found", sources | _sources(one for one in self._groups if sources & set(one.needs)), sources)
 
-    def _checked(self, found: Conclusion) -> Conclusion:
-        """Return a finding unless one state has both results, counting tests that the algorithm did not ask for."""
-        results = {*self._seen, *self._unread}
-        return Conclusion("unreliable") if any((state, not works) in results for state, works in results) else found
-
-    def _require(self, state: State, narrowed: State = frozenset()) -> bool:
-        if (works := self._test(state)) is None:
+    def _require(self, state: State, narrowed: State = frozenset(), *, again: bool = False) -> bool:
+        if (works := self._test(state, again=again)) is None:
             raise _Stop(Conclusion("undecided", sources=narrowed))
         return works
 
-    def _test(self, state: State) -> bool | None:
-        """Return whether the next unread test of a state passed, or None if the state is skipped."""
+    def _test(self, state: State, *, again: bool = False) -> bool | None:
+        """Return whether a state passed, or None if it is skipped. ``again`` asks for a test that was not read yet."""
+        if not again and state in (known := dict(self._seen)):
+            return known[state]
         if (result := next((one for one in self._unread if one[0] == state), None)) is not None:
             self._unread.remove(result)
             self._seen.append(result)

@@ -36,9 +36,11 @@ class Changes:
         search, present = self._search, self.downgraded
         self._reopen_damage()
         drafts = self._run.drafts(self._machine)
-        down = [one for source in sorted(set(wanted) - present) for one in self._installed(source)]
+        # After an interrupted step, an update that counts as downgraded may be installed.
+        missing = set(wanted) if search.is_uncertain else set(wanted) - present
+        down = [one for source in sorted(missing) for one in self._installed(source)]
         restore = [one for one in self._progress.on_trial if one.source not in wanted]
-        draft = drafts.step(down, restore)
+        draft = drafts.step(down, restore, search)
         search.wanted = sorted(wanted)
         search.expected = sorted(present.intersection(wanted) | {one.source for one in down})
         self._run.place("downgrade" if down else "reinstall", draft, texts.change(search, down, restore))
@@ -54,15 +56,30 @@ class Changes:
         elif may_have_changed:
             self._set_downgraded(before.union(search.expected))
             search.is_uncertain = True
+        report = restored(patch_store.report_of(self._run.tx, patch.id) or {})
+        if report.interrupted is not None and report.leaves_half_installed:
+            search.unfinished = report.interrupted.what or "some packages"
+        elif is_finished:
+            search.unfinished = ""
         if may_have_changed or self.downgraded != before:
-            report = restored(patch_store.report_of(self._run.tx, patch.id) or {})
             progress.has_changed, progress.needs_reboot = True, bool(report.reboot_required)
             progress.restarted = list(dict.fromkeys([*progress.restarted, *report.restarted]))
             progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
             search.not_started = self._not_started(report)
+            stale = downgrade_effect.not_restarted(report, search.candidates)
+            search.stale = [one.name for one in stale if one.name in search.failing and one.why != "failed"]
             progress.changed_at, search.is_checked = patch_downgrade.ended_at(patch, self._run.now), False
+            progress.symptom = "unknown"
             self._reopen_damage()
         return is_finished and self.downgraded == set(search.expected)
+
+    def reachable(self, wanted: Collection[str]) -> set[str]:
+        """Return these sources without the installed updates that may have migrated data since the search began."""
+        machine, allows = self._machine, self._run.spec.allow_vendor
+        refusals = {one: machine.refusal(one, machine.updates, self._run.now, allow_vendor=allows) for one in wanted}
+        kept = {source for source, why in refusals.items() if why and why.code == "vendor"}
+        kept.update(name for one in self._search.groups if not kept.isdisjoint(one.sources) for name in one.needs)
+        return set(wanted) - (kept - self.downgraded)
 
     def is_disturbed(self) -> bool:
         """Return whether something other than the search has installed or downgraded a candidate, and note that."""

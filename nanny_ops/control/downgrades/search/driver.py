@@ -1,62 +1,63 @@
 """Advance a search: read the last result, and then place the change or the test that the bisection asks for.
 
-Every end without a faulty update goes through ``SearchProgress.ending``, which first installs all updates again.
+Every end without a faulty update goes through ``SearchProgress.ending``. An admin's search then installs all updates
+again, as it found them. An automatic search found a working guest, and returns to a state that works.
 """
 
+from collections.abc import Collection
+from dataclasses import replace
 from datetime import timedelta
 
 from nanny_ops.control.downgrades import facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import Ending, SearchProgress
-from nanny_ops.control.downgrades.search import bisection, failures, results, texts
+from nanny_ops.control.downgrades.search import bisection, closing, failures, results, texts, waiting
 from nanny_ops.control.downgrades.search.bisection import Conclusion, Trial
 from nanny_ops.control.downgrades.search.changes import Changes
 from nanny_ops.control.downgrades.search.trials import Trials
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import confirmation, downgrade_effect, failure_history, recent_updates
-from nanny_ops.control.patching.failure.failure_history import FailedTest
+from nanny_ops.control.patching.failure import downgrade_effect, recent_updates
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.result_record import ResultRecord
 
 #: No test begins later than this after the start of the search.
 DEADLINE = timedelta(hours=6)
-#: The attempts to install all updates again, and the pause after one that the control plane refused.
-MAX_RESTORES, RESTORE_PAUSE = 3, timedelta(minutes=1)
 #: The outcomes with which apt declines a set of packages, for example because of a dependency.
 _DECLINED = (*GOOD, Outcome.PARTIAL, Outcome.REFUSED, Outcome.SCRIPT_FAILED)
 
 
 def advance(run: ParentOrder) -> None:
     """Take the next step of a search."""
+    search = run.progress.search = run.progress.search or SearchProgress()
+    if waiting.is_paused(run, search):
+        return
     try:
         machine = run.read_machine()
     except parent_order.REFUSALS as error:
-        _lose_target(run, run.outcome_of_refusal(), error.message)
+        if not waiting.pause(run, search, error.message):  # as during a migration, the guest may be on no node
+            _lose_target(run, search, run.outcome_of_refusal(), error.message)
         return
     if machine is None:
-        _lose_target(run, Outcome.TARGET_LOST, parent_order.AGENT_LEFT)
+        _lose_target(run, search, Outcome.TARGET_LOST, parent_order.AGENT_LEFT)
         return
-    search = run.progress.search = run.progress.search or SearchProgress()
     if _Driver(run, search, machine).read_result():
         # The result may have recorded or reopened the damage of a patch, on which the next order depends.
         _Driver(run, search, machine.refreshed(run.tx)).proceed()
 
 
-def _lose_target(run: ParentOrder, outcome: Outcome, why: str) -> None:
+def _lose_target(run: ParentOrder, search: SearchProgress, outcome: Outcome, why: str) -> None:
     """End a search that can place no order any more. The result of its last step is unread, so it is uncertain."""
     progress = run.progress
-    search = progress.search = progress.search or SearchProgress()
     if progress.step in ("downgrade", "reinstall"):
         sources = {*search.expected, *(one.source for one in progress.on_trial)}
         progress.on_trial = [one for one in search.candidates if one.source in sources] or progress.on_trial
         progress.has_changed = search.is_uncertain = True
-    search.question, progress.symptom = None, "unknown"
-    end = results.failed(result_record.of(failure=f"the search cannot continue: {why}"))
-    run.finish(
-        outcome, results.without_cause(progress, search, end, run.spec.name, is_excluded=run.spec.ignore_exclusion)
-    )
+    if progress.has_changed or not run.spec.repaired_by:
+        progress.symptom = "unknown"
+    end = Ending(outcome, results.failed(result_record.of(failure=f"the search cannot continue: {why}")))
+    closing.without_cause(run, search, end, None)
 
 
 class _Driver:
@@ -66,60 +67,108 @@ class _Driver:
 
     def read_result(self) -> bool:
         """Store the result of the last order or the last answer. Return False if the search now waits."""
-        run, step, self._progress.step = self._run, self._progress.step, ""
+        run, search, step, self._progress.step = self._run, self._search, self._progress.step, ""
+        if run.child is not None and waiting.was_out_of_reach(run.tx, run.child):
+            if self._pause(run.child, step):
+                return False
+            self._fail(run.child)
         if run.child is not None and step != "check":
-            self._after_change(run.child, is_restore=self._search.ending is not None and step == "reinstall")
-        elif self._search.ending is not None or self._progress.is_cancelled:
-            return True
+            return self._after_change(run.child, is_last=search.ending is not None and search.is_ending_placed)
+        if search.ending is not None or self._progress.is_cancelled:
+            if run.child is not None and run.spec.repaired_by:
+                self._trials.read_last_check(run.child)
         elif self._changes.is_disturbed():
-            self._give_up(Outcome.UNKNOWN, results.disturbed(self._machine))
+            self._give_up(Outcome.UNKNOWN, results.disturbed(self._machine), self._changes.downgraded)
         elif run.child is None:
             self._trials.read_answer()
         elif not self._trials.read_check(run.child):
-            run.wait(run.now + failures.CHECK_INTERVAL, texts.WAITING_FOR_CLIENT)
+            why = texts.WAITING_FOR_FAILURE if run.spec.repaired_by else texts.WAITING_FOR_CLIENT
+            run.wait(run.now + failures.CHECK_INTERVAL, why)
             return False
         return True
 
     def proceed(self) -> None:
         """Place the next order, ask the next question, or end."""
+        search = self._search
         if self._progress.is_cancelled:
             self._give_up(Outcome.CANCELLED, results.cancelled(self._machine))
-        if self._search.ending is None:
+        if search.ending is None:
             try:
-                self._follow(bisection.next_step(self._search.groups, self._search.steps, self._search.refused))
+                steps = waiting.valid_steps(search)
+                self._follow(bisection.next_step(search.groups, steps, search.refused, search.suspect))
             except parent_order.REFUSALS as error:
                 refusal = result_record.of(failure=f"the next step was refused: {error.message}")
                 self._give_up(self._run.outcome_of_refusal(), results.failed(refusal))
-        if self._search.ending is not None:
-            self._restore(self._search.ending)
+        if search.ending is not None:
+            self._restore(search.ending)
 
-    def _after_change(self, patch: StoredOrder, *, is_restore: bool) -> None:
+    def _pause(self, child: StoredOrder, step: str) -> bool:
+        """Wait for a target that an order could not reach; return False once the search has waited long enough."""
+        search = self._search
+        is_first = not search.pauses
+        if not waiting.pause(self._run, search, child.reason):
+            return False
+        search.testing_since = None
+        last = search.steps[-1] if search.steps else None
+        if is_first and self._run.spec.ask and step != "check" and last is not None and last.result == "fails":
+            # The admin's test cannot tell the failure from a guest that is off.
+            if set(last.downgraded) == self._changes.downgraded:
+                search.steps[-1], search.why_unclear = replace(last, result="unclear"), texts.WAS_OFF
+                search.ending = None if search.ending and search.ending.is_finding else search.ending
+        return True
+
+    def _after_change(self, patch: StoredOrder, *, is_last: bool) -> bool:
+        """Store the result of a step, and return False if the search now waits."""
         search = self._search
         if self._changes.read(patch):
-            return
+            search.pauses = 0
+            return True
         are_needs_unknown = any(one.needs is None for one in search.candidates)
         is_declined = patch.outcome in _DECLINED and not search.is_uncertain
-        if is_restore:
-            search.failed_restores += 1
-            search.restore_failure = facts.of_failed_patch(self._run.tx, patch, "the reinstallation")
-        elif self._progress.is_cancelled:
+        if is_last:
+            failure = facts.of_failed_patch(self._run.tx, patch, "the last step")
+            return not self._retry(failure, patch.reason, is_final=patch.outcome == Outcome.REFUSED)
+        if self._progress.is_cancelled:
             self._give_up(Outcome.CANCELLED, results.cancelled(self._machine))
-        elif are_needs_unknown and is_declined and self._progress.has_changed and search.wanted:
+        elif are_needs_unknown and is_declined and self._may_skip:
             search.refused.append(search.wanted)
         else:
-            outcome = parent_order.outcome_of_failed(patch)
-            outcome = self._run.outcome_of_refusal() if outcome is Outcome.REFUSED else outcome
-            self._give_up(outcome, results.failed(facts.of_failed_patch(self._run.tx, patch, "a step of the search")))
+            self._fail(patch)
+        return True
+
+    def _fail(self, child: StoredOrder) -> None:
+        outcome = parent_order.outcome_of_failed(child)
+        outcome = self._run.outcome_of_refusal() if outcome is Outcome.REFUSED else outcome
+        self._give_up(outcome, results.failed(facts.of_failed_patch(self._run.tx, child, "a step of the search")))
+
+    @property
+    def _may_skip(self) -> bool:
+        """Return whether the search can continue without the state that apt has just declined."""
+        search = self._search
+        return bool(search.wanted) and set(search.wanted) != {one.source for one in search.candidates}
+
+    def _retry(self, failure: ResultRecord, why: str, *, is_final: bool = False) -> bool:
+        """Store why the last step has failed, and return whether it is tried again after a pause."""
+        self._search.restore_failure = failure
+        if not is_final and waiting.pause(self._run, self._search, why):
+            return True
+        self._search.has_given_up = True
+        return False
 
     def _follow(self, step: Trial | Conclusion) -> None:
         if isinstance(step, Conclusion) and step.finding != "found":
-            self._search.ending = self._without_cause(step)
+            self._conclude(step)
         elif isinstance(step, Trial) and self._trials.is_unanswered:
             self._give_up(Outcome.UNKNOWN, results.unanswered(self._machine, self._search))
         elif isinstance(step, Trial) and self._is_overdue:
             self._give_up(Outcome.UNKNOWN, results.overdue(self._machine, DEADLINE))
+        elif isinstance(step, Trial) and waiting.is_too_rare(self._search):
+            self._search.why_unclear = symptoms.TOO_RARE
+            self._conclude(Conclusion("undecided"))
         elif sorted(step.downgraded) in self._search.refused:  # apt has accepted this state before, and now refuses it
-            self._search.ending = self._without_cause(Conclusion("undecided", sources=step.downgraded))
+            self._conclude(Conclusion("undecided", sources=step.downgraded))
+        elif migrated := step.downgraded - self._changes.reachable(step.downgraded):
+            self._give_up(Outcome.UNKNOWN, results.migrated(migrated))
         elif step.downgraded != self._changes.downgraded:
             self._changes.place(step.downgraded)
         elif isinstance(step, Trial):
@@ -127,11 +176,29 @@ class _Driver:
         elif self._trials.needs_last_check:
             self._trials.check("Checking the final state.")
         else:
-            self._succeed(step)
+            closing.found(self._run, self._search, step, self._machine)
 
     @property
     def _is_overdue(self) -> bool:
         return self._search.testing_since is None and self._run.now >= self._run.order.created_at + DEADLINE
+
+    def _conclude(self, conclusion: Conclusion) -> None:
+        """End the tests with a finding that names no faulty update."""
+        is_gone = conclusion.finding == "not_returned" and not self._search.delayed
+        if is_gone and self._run.spec.repaired_by:
+            self._search.ending = Ending(Outcome.NOTHING_TO_DO, results.WORKS_WITH_ALL, is_finding=True)
+            return
+        state = self._last_state(are_tests_valid=conclusion.finding == "undecided")
+        self._search.ending = replace(self._without_cause(conclusion), downgraded=state, is_finding=True)
+
+    def _last_state(self, *, are_tests_valid: bool = True) -> list[str]:
+        """Return the sources that stay downgraded if the search ends now."""
+        search = self._search
+        if not self._run.spec.repaired_by:
+            return []
+        is_proven = are_tests_valid and waiting.has_seen_failure(search)
+        state = bisection.smallest_working(waiting.valid_steps(search)) if is_proven else None
+        return sorted(state or {one.source for one in search.candidates})
 
     def _without_cause(self, conclusion: Conclusion) -> Ending:
         machine, search = self._machine, self._search
@@ -142,7 +209,7 @@ class _Driver:
         if conclusion.finding == "undecided":
             return Ending(Outcome.UNKNOWN, results.undecided(machine, search, conclusion.sources))
         has_stopped = conclusion.finding == "not_returned"
-        return Ending(Outcome.UNKNOWN, results.NOT_RETURNED if has_stopped else results.unreliable(machine))
+        return Ending(Outcome.UNKNOWN, results.not_returned(machine) if has_stopped else results.unreliable(machine))
 
     def _not_fixed(self) -> Ending:
         """Clear the candidates, except those whose newer version was still running during the test."""
@@ -162,46 +229,35 @@ class _Driver:
                 recent_updates.remember_try(self._run.tx, machine.place, source, self._run.now)
         return Ending(Outcome.UNHEALTHY, results.not_fixed(machine, self._search, cleared), "stays", cleared)
 
-    def _give_up(self, outcome: Outcome, record: ResultRecord) -> None:
-        self._search.ending = self._search.ending or Ending(outcome, record)
+    def _give_up(self, outcome: Outcome, record: ResultRecord, state: Collection[str] | None = None) -> None:
+        search = self._search
+        if search.ending is None:
+            wanted = sorted(state) if state is not None and self._run.spec.repaired_by else self._last_state()
+            search.ending, search.pauses = Ending(outcome, record, downgraded=wanted), 0
 
     def _restore(self, end: Ending) -> None:
-        """Install all updates again, and end the search when that is done or has failed too often."""
-        run, progress, search = self._run, self._progress, self._search
-        search.question = search.answer = None
-        if progress.on_trial and search.failed_restores < MAX_RESTORES:
-            try:
-                self._changes.place(bisection.ALL_INSTALLED)
-            except parent_order.REFUSALS as error:
-                search.failed_restores += 1
-                search.restore_failure = result_record.of(failure=f"the reinstallation was refused: {error.message}")
-                run.wait(run.now + RESTORE_PAUSE, f"The reinstallation was refused: {error.message}")
-            return
-        progress.symptom, progress.cleared, progress.waits_for = end.symptom, end.cleared, []
-        self._remember_test()
-        outcome = Outcome.PARTIAL if progress.on_trial else end.outcome
-        named, is_excluded = self._machine.named, self._machine.is_excluded
-        run.finish(outcome, results.without_cause(progress, search, end.record, named, is_excluded=is_excluded))
+        """Bring the target into its last state, and end the search when that is done or has failed too often."""
+        run, search = self._run, self._search
+        search.question = search.answer = search.testing_since = None
+        if run.spec.repaired_by and self._has_failed_in(end.downgraded):
+            end = search.ending = replace(end, downgraded=self._last_state(are_tests_valid=False))
+        wanted = self._changes.reachable(end.downgraded)
+        try:
+            if (wanted != self._changes.downgraded or search.is_uncertain) and self._may_place(wanted):
+                search.is_ending_placed = True
+                self._changes.place(wanted)
+                return
+            if run.spec.repaired_by and not search.is_checked:
+                self._trials.check("Checking the final state.")
+                return
+        except parent_order.REFUSALS as error:
+            if self._retry(result_record.of(failure=f"the last step was refused: {error.message}"), error.message):
+                return
+        closing.without_cause(run, search, end, self._machine)
 
-    def _remember_test(self) -> None:
-        """Store the last clear result of the admin's own test with all updates installed, for the target's story."""
-        steps = [one for one in self._search.steps if not one.downgraded and one.result != "unclear"]
-        if self._run.spec.has_own_test and steps:
-            failed = FailedTest(search_id=self._run.order.id, at=self._run.now, detail=steps[-1].detail)
-            failure_history.record_test(
-                self._run.tx, self._machine.place, failed if steps[-1].result == "fails" else None
-            )
+    def _has_failed_in(self, state: Collection[str]) -> bool:
+        """Return whether the target has this state, and has failed its last check."""
+        return self._search.is_checked and self._progress.symptom == "stays" and self._changes.downgraded == set(state)
 
-    def _succeed(self, found: Conclusion) -> None:
-        run, progress, search, place = self._run, self._progress, self._search, self._machine.place
-        progress.guilty, progress.on_trial, progress.symptom = progress.on_trial, [], "ended"
-        progress.cleared = [source for source in progress.waiting if source not in found.downgraded]
-        search.faulty = sorted(found.sources)
-        faulty = [one for one in progress.guilty if one.source in found.sources]
-        keys = search.ended if self._run.spec.has_own_test else progress.symptoms
-        if symptoms.DAMAGE in keys:
-            guilty, others = (recent_updates.versions_of(*part) for part in (faulty, self._machine.updates))
-            failure_history.blame_downgraded(run.tx, place, guilty, others, is_confirmed=True)
-        if keys != [symptoms.DAMAGE]:
-            confirmation.confirm(run.tx, place, faulty, keys, run.now)
-        run.finish(Outcome.OK, results.found(self._machine, progress, search))
+    def _may_place(self, wanted: Collection[str]) -> bool:
+        return not self._search.has_given_up and bool(wanted or self._progress.on_trial)

@@ -17,10 +17,12 @@ from nanny_ops.control.patching.failure import (
     regressions,
     repair_check,
 )
+from nanny_ops.control.patching.options import UNIT
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import probe_text
+from nanny_ops.protocol.regression import COUNTED, NOT_STARTED, Regression
 from nanny_ops.protocol.text.plural import counted, first_of
 
 _NOT_NAMED = "not named"
@@ -52,9 +54,31 @@ def start(
         reported=reported,
         patch_damage=damage if symptoms.DAMAGE in reported else None,
     )
+    _add_failing_services(tx, machine, search, chosen)
     deciding = [] if request.ask else [symptoms.PROBES] if request.probes else reported
     sources = list(dict.fromkeys(one.source for one in chosen if one.source in needs))
     return Progress(waiting=sources, symptoms=deciding, descriptions=descriptions, search=search)
+
+
+def _add_failing_services(tx: Tx, machine: Machine, search: SearchProgress, chosen: Sequence[DowngradeChoice]) -> None:
+    """Store the services that fail, their own update, and which of their failures a restart hides for a while."""
+    known = [one.symptom for one in regressions.open_at(tx, machine.place)]
+    reported = [one for key in search.reported for one in known if one.key == key]
+    search.failing = list(dict.fromkeys(one.service for one in reported if _is_service(one)))
+    own = [used.name for one in reported for used in one.suspects if used.why == "unit"]
+    tried = [one for one in chosen if one.source not in search.left_out]
+    suspects = [*(one for one in tried if one.is_likely), *(one for name in own for one in tried if one.has(name))]
+    search.suspect = suspects[0].source if suspects else ""
+    # Such a service has passed the health check of its patch, so it will also run for a while after each step.
+    died = {one.service for one in known if one.signal in ("service", "process") and one.how_ended != NOT_STARTED}
+    search.delayed = [one.key for one in reported if one.signal not in COUNTED and one.service in died - {""}]
+    delayed = {one.service for one in reported if one.key in search.delayed}
+    search.crashes = [one.key for one in known if one.signal == "process" and one.service in delayed]
+
+
+def _is_service(symptom: Regression) -> bool:
+    """Return whether a symptom belongs to a service that the script could restart, and not to a job or a container."""
+    return symptom.signal != "job" and bool(UNIT.fullmatch(symptom.service)) and ":" not in symptom.service
 
 
 def _scope(
@@ -128,7 +152,7 @@ def warnings(machine: Machine, search: SearchProgress, candidates: Sequence[Down
 
 def max_tests(search: SearchProgress) -> int:
     """Return the most tests that a search needs for one faulty update."""
-    return bisection.max_tests(len(search.groups))
+    return bisection.max_tests(len(search.groups), has_suspect=bool(search.suspect))
 
 
 def restarts(tx: Tx, candidates: Sequence[DowngradeChoice]) -> list[str]:
@@ -142,9 +166,12 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
     count = counted(len({one.source for one in search.candidates}), "update")
     # Only the patch script knows which services are protected.
     users = [f"These services use the packages: {texts.names(services)}."] if services else []
+    first = "The search"
+    if search.suspect and search.groups[1:]:
+        first = f"The search first downgrades {search.suspect}. If the failure continues, the search"
     found = [
-        f"The search downgrades {count}, and then reinstalls half of the remaining updates at a time.",
-        f"It needs at most {counted(max_tests(search), 'step')} to find one faulty update.",
+        f"{first} downgrades {count}, and then reinstalls half of the remaining updates at a time.",
+        f"It needs at most {counted(max_tests(search), 'step')} to find and confirm one faulty update.",
         _test(tx, machine, spec),
         "The search runs the test first, and changes nothing if the test passes.",
         "The failure will return for some minutes during the search.",

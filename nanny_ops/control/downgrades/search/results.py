@@ -1,5 +1,6 @@
 """Each end of a search, as a record."""
 
+import shlex
 from collections.abc import Collection, Sequence
 from datetime import timedelta
 
@@ -17,14 +18,24 @@ _NO_RESULT = f"{_SEARCH} had no reliable result"
 _BEFORE = "before the search: "
 _NOT_FIXED = "the failure is not fixed"
 _OWN_TESTS = "--probe URL, --run COMMAND or --ask"
+#: By the last health check of an automatic search: the status, and the headline unless the guest works.
+_HEALTH = {
+    "ended": ("the guest passes its health check", ""),
+    "stays": ("the guest fails its health check", f"broken after the {_SEARCH}"),
+    "unknown": ("the guest could not be checked after the last step", f"health unknown after the {_SEARCH}"),
+}
+#: By the reason for which a search leaves updates out: how to test them.
+_WAYS = {
+    downgrade_search.VENDOR: "to test {} too, check that the older version can read the present data, and run '{}'",
+    downgrade_search.HELD: "to test {} too, remove the hold, and run '{}'",
+    downgrade_search.NO_DOWNGRADE: "to test {} too, install the older version by hand",
+}
 NOT_FAILING = result_record.of(
     f"{_SEARCH} not needed; the test shows no failure", status="the test passes with all updates installed"
 )
-NOT_RETURNED = result_record.of(
-    "failure stopped during the search; no faulty update found",
-    status="the test passes with all updates installed",
-    cause="unknown; a restart may have fixed the failure, or the failure occurs only at times",
-    action="if the failure returns, start the search again",
+WORKS_WITH_ALL = result_record.of(
+    "the failure did not return; no update is faulty",
+    cause="unknown; the failure occurred only when the updates were first installed",
 )
 
 
@@ -53,10 +64,12 @@ def found(machine: Machine, progress: Progress, search: SearchProgress) -> Resul
 def without_cause(
     progress: Progress, search: SearchProgress, why: ResultRecord, named: str, *, is_excluded: bool
 ) -> ResultRecord:
-    """Return the result of a search that found no faulty update, with the packages that the target has now."""
+    """Return the result of an admin's search that found no faulty update, with the packages that the target has now."""
+    is_finding = search.ending is not None and search.ending.is_finding
     prefix = "" if progress.symptom == "stays" else _BEFORE
     record = result_record.merged(
         result_record.of(failure=_failures(progress, prefix) or facts.failures(progress, search.reported, _BEFORE)),
+        _untested(search, named, is_excluded=is_excluded) if progress.symptom != "ended" and is_finding else None,
         why,
         facts.of_downgraded(progress, progress.guilty),  # only a search that an upgrade aborted has these
         _skipped(search),
@@ -67,6 +80,52 @@ def without_cause(
         return record.adding(note=facts.UNCHANGED)
     again = f"the same updates as before the search{', except the downgraded updates' if progress.guilty else ''}"
     return record.adding(installed=again, note=facts.DATA_KEPT)
+
+
+def after_repair(
+    progress: Progress, search: SearchProgress, why: ResultRecord, named: str, *, is_excluded: bool
+) -> ResultRecord:
+    """Return the result of an automatic search that found no faulty update; its first words say if the guest works."""
+    status, headline = _HEALTH[progress.symptom]
+    left, is_finding = progress.on_trial, search.ending is not None and search.ending.is_finding
+    record = result_record.merged(
+        result_record.of(headline or why.headline, status=status, failure=_failures(progress, _BEFORE)),
+        why.only("failure", "log", "cause", "note").adding(note=() if is_finding else why.values("status")),
+        search.restore_failure if search.has_given_up else None,
+    ).replacing(headline or why.headline)
+    if search.unfinished or progress.symptom != "ended":
+        return record.adding(
+            downgraded=texts.names(one.source for one in left),
+            failure=_interrupted(search),
+            action=[
+                search.unfinished and f"to repair dpkg, run '{_repair(named, is_excluded=is_excluded)}'",
+                f"to find what is broken, run 'nanny-ops investigate {named}'",
+            ],
+        )
+    if not left:
+        return record.adding(installed="all updates of the patch")
+    again = downgrade_offer.reinstall_command(named, left, is_excluded=is_excluded)
+    own = downgrade_offer.command(named, "--search")
+    return result_record.merged(record, facts.of_downgraded(progress, left)).adding(
+        action=f"to try these updates again, run '{again}'; if the failure returns, run '{own}' with {_OWN_TESTS}"
+    )
+
+
+def not_returned(machine: Machine) -> ResultRecord:
+    """Return the finding that the failure did not return with all updates installed."""
+    return result_record.of(
+        "the failure did not return during the search; no faulty update found",
+        status="the test passes with all updates installed, but they are not cleared",
+        cause="unknown; a restart may have fixed the failure, or nothing triggered the failure during the search",
+        action=f"run '{_search(machine)}' again with a test that triggers the failure: add {_OWN_TESTS}",
+    )
+
+
+def migrated(sources: Collection[str]) -> ResultRecord:
+    """Return the end before a step that would downgrade over migrated data."""
+    names = texts.names(sorted(sources))
+    why = f"it cannot downgrade {names} again: an update may have migrated data during the search"
+    return _aborted(why, "check the service's data before you downgrade one of these updates with --allow-vendor")
 
 
 def not_fixed(machine: Machine, search: SearchProgress, sources: Sequence[str]) -> ResultRecord:
@@ -120,7 +179,7 @@ def unreliable(machine: Machine) -> ResultRecord:
 def undecided(machine: Machine, search: SearchProgress, sources: Collection[str]) -> ResultRecord:
     """Return why the search could not finish, and the updates to which it narrowed the failure."""
     notes = ["apt refused some steps, so the search could not test each update separately"] if search.refused else []
-    if any(one.result == "unclear" for one in search.steps):
+    if search.why_unclear or any(one.result == "unclear" for one in search.steps):
         notes.append(f"the test gave no clear result{f': {search.why_unclear}' if search.why_unclear else ''}")
     record = result_record.of(_NO_RESULT, status=_last_known(search), note=notes)
     if not sources:
@@ -181,13 +240,33 @@ def _still_downgraded(
     sources = list(dict.fromkeys(one.source for one in progress.on_trial))
     state = "possibly still downgraded" if search.is_uncertain else "still downgraded"
     command = downgrade_offer.reinstall_command(named, progress.on_trial, is_excluded=is_excluded)
+    headline = f"{record.headline}; {counted(len(sources), 'update')} {state}"
     left = result_record.of(
-        f"{record.headline}; {counted(len(sources), 'update')} {state}",
+        f"{headline}; dpkg was interrupted" if search.unfinished else headline,
+        failure=_interrupted(search),
         downgraded=f"{state}: {', '.join(sources)}",
         pending=facts.missing_fixes(progress, progress.on_trial, "until you install the update again"),
-        action=f"to install these updates again, run '{command}'",
+        action=f"to install these updates again, run '{command}{' --repair' if search.unfinished else ''}'",
+        note="these updates are not held, so the next patch installs them too",
     )
     return result_record.merged(left, record, search.restore_failure).adding(note=facts.DATA_KEPT)
+
+
+def _interrupted(search: SearchProgress) -> str:
+    return search.unfinished and f"dpkg was interrupted, and has not finished {search.unfinished}"
+
+
+def _repair(named: str, *, is_excluded: bool) -> str:
+    return shlex.join(["nanny-ops", "patch", named, "--repair", *(["--ignore-exclusion"] if is_excluded else [])])
+
+
+def _untested(search: SearchProgress, named: str, *, is_excluded: bool) -> ResultRecord:
+    """Return how to test the updates that a search has left out."""
+    by_reason = {why: [name for name, own in search.left_out.items() if own == why] for why in _WAYS}
+    options = ["--search", *(["--allow-vendor"] if by_reason[downgrade_search.VENDOR] else [])]
+    command = downgrade_offer.command(named, *options, *(["--ignore-exclusion"] if is_excluded else []))
+    actions = [_WAYS[why].format(texts.names(names), command) for why, names in by_reason.items() if names]
+    return result_record.of(action=actions)
 
 
 def _failures(progress: Progress, prefix: str) -> list[str]:
@@ -195,10 +274,7 @@ def _failures(progress: Progress, prefix: str) -> list[str]:
 
 
 def _skipped(search: SearchProgress) -> ResultRecord:
-    notes = [f"not tested: {texts.skipped(search.left_out)}"] if search.left_out else []
-    if downgrade_search.VENDOR in search.left_out.values() and not search.faulty:
-        notes.append("--allow-vendor includes the updates that may have migrated data")
-    return result_record.of(note=notes)
+    return result_record.of(note=f"not tested: {texts.skipped(search.left_out)}" if search.left_out else "")
 
 
 def _by_name(machine: Machine, sources: Collection[str]) -> str:

@@ -10,7 +10,9 @@ from nanny_ops.protocol.text.plural import counted, first_of
 
 QUESTION = "Does it work now?"
 NO_CLIENT = "nobody repeated the request or job that failed"
+WAS_OFF = "the guest was not running"
 WAITING_FOR_CLIENT = "Waiting for a client or a job to repeat the action that failed. Repeat that action now."
+WAITING_FOR_FAILURE = "Waiting to see whether the failure returns."
 
 
 def names(sources: Iterable[str]) -> str:
@@ -31,6 +33,11 @@ def skipped_in_plan(reasons: Mapping[str, str]) -> list[str]:
     return lines
 
 
+def not_restarted(services: Sequence[str]) -> str:
+    """Return why a passed test does not count."""
+    return f"the search could not restart {names(services)}, so the test did not run the installed versions"
+
+
 def state(progress: Progress, search: SearchProgress) -> str:
     """Return a clause on the updates that are downgraded at present."""
     count, total = len({one.source for one in progress.on_trial}), len({one.source for one in search.candidates})
@@ -49,7 +56,7 @@ def question(name: str, clause: str) -> str:
 def change(search: SearchProgress, down: Sequence[RecentUpdate], restore: Sequence[RecentUpdate]) -> str:
     """Return the result of the last test, and what the next step changes."""
     if search.ending is not None:
-        return "Installing all updates again."
+        return "Returning to the versions that worked." if search.ending.downgraded else "Installing all updates again."
     last = search.steps[-1]
     result = {"works": "passed", "fails": "failed", "unclear": "was unclear"}[last.result]
     lines = [f"The test {result}: {last.detail}." if last.detail else f"The test {result}."]

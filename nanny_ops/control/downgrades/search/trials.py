@@ -6,7 +6,7 @@ from nanny_ops.control.downgrades import symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import SearchProgress
-from nanny_ops.control.downgrades.search import failures, texts
+from nanny_ops.control.downgrades.search import failures, texts, waiting
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.downgrade_run import SearchQuestion, SearchStep, SymptomState, TestResult
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -36,6 +36,9 @@ class Trials:
     def begin(self) -> None:
         """Test the present state, or continue that test. Raises as the draft of an order does."""
         run, search = self._run, self._search
+        if search.pauses and run.spec.ask:
+            self.check("Checking whether the target runs again.")
+            return
         search.testing_since = search.testing_since or run.now
         number, state = len(search.steps) + 1, texts.state(self._progress, search)
         if not run.spec.ask:
@@ -47,7 +50,9 @@ class Trials:
 
     def check(self, activity: str) -> None:
         """Place a check. Raises as the draft of an order does."""
-        self._run.place("check", self._run.drafts(self._machine).check(self._keys), activity)
+        drafts, patch_id = self._run.drafts(self._machine), self._search.candidates[0].patch_id
+        draft = drafts.health_check(patch_id) if self._run.spec.repaired_by else drafts.check(self._keys)
+        self._run.place("check", draft, activity)
 
     def read_answer(self) -> None:
         """Store the admin's answer as the result of the test."""
@@ -60,7 +65,12 @@ class Trials:
         run, progress, search = self._run, self._progress, self._search
         found = symptoms.read(run.tx, self._machine, check, self._keys, progress.changed_at)
         search.is_checked, search.ended = True, [key for key, state in found.items() if state == "ended"]
+        search.pauses = 0
         states: dict[str, SymptomState] = {key: found[key] for key in progress.symptoms}
+        if progress.has_changed and any(found.get(key) == "stays" for key in search.crashes):
+            states |= {key: "stays" for key in states if key in search.delayed}  # even if it was restarted since
+        if run.spec.repaired_by:
+            progress.symptom = states[symptoms.HEALTH]
         if search.testing_since is None:  # the last check is no test, but it must not contradict the tests
             if "stays" in states.values():
                 self._record("fails", check)
@@ -73,20 +83,37 @@ class Trials:
         result, keys = (failures.first_result if is_first else failures.later_result)(states, can_wait=can_wait)
         if result == "unclear" and can_wait:
             return False
+        if result != "unclear" and progress.has_changed and not set(keys).isdisjoint(search.delayed):
+            lasted = run.now - search.testing_since
+            if result == "works" and lasted < waiting.required(search, has_all_updates=not progress.on_trial):
+                return False
+            search.durations[len(search.steps)] = int(lasted.total_seconds())
         if result == "unclear":
             search.why_unclear = problem or texts.NO_CLIENT
         progress.symptoms = keys
         self._record(result, check)
         return True
 
+    def read_last_check(self, check: StoredOrder) -> None:
+        """Store whether the guest of an automatic search works, by a check that is no test."""
+        states = symptoms.read(self._run.tx, self._machine, check, self._keys, self._progress.changed_at)
+        self._search.is_checked, self._progress.symptom = True, states[symptoms.HEALTH]
+
     @property
     def _keys(self) -> list[str]:
         """Return the symptoms to check. With the admin's own test, the reported failure is only observed."""
-        return [*self._progress.symptoms, *(self._search.reported[:1] if self._run.spec.has_own_test else ())]
+        observed = self._search.reported[:1] if self._run.spec.has_own_test else self._search.crashes
+        return list(dict.fromkeys([*self._progress.symptoms, *observed]))
 
     def _record(self, result: TestResult, check: StoredOrder | None = None) -> None:
+        search, is_asked = self._search, self._run.spec.ask
         has_probe_failed = result == "fails" and bool(self._run.spec.probes)
         detail = symptoms.failed_probes(self._run.tx, check) if check and has_probe_failed else ""
         downgraded = sorted({one.source for one in self._progress.on_trial})
-        self._search.steps.append(SearchStep(downgraded=downgraded, result=result, detail=detail))
-        self._search.testing_since = None
+        if result == "works" and search.stale and not is_asked:  # an admin who is asked can restart them
+            result, search.why_unclear = "unclear", texts.not_restarted(search.stale)
+        if result == "works" and all(one.result != "works" for one in search.steps):
+            # One of these restarts may be what made the downgrade take effect, unknown to the node.
+            search.restarts = list(self._progress.restarted)
+        search.steps.append(SearchStep(downgraded=downgraded, result=result, detail=detail))
+        search.testing_since = None

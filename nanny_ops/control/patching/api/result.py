@@ -12,6 +12,8 @@ from python_multipart.multipart import MultipartParser, parse_options_header
 from starlette.requests import ClientDisconnect
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import automatic
 from nanny_ops.control.http.body_limit import LARGE_REPORT, REPORT
 from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.problem import FLAT, from_validation
@@ -99,9 +101,15 @@ async def keep(
     sizes: dict[str, result.OutputSize] = {
         stream: result.OutputSize(size, earlier[stream]) for stream, size in incoming.sizes.items()
     }
-    taken = await control.database.write(
-        lambda tx: result.ingest(tx, agent, order.id, metadata, receipt, control.clock(), listed=listed, outputs=sizes)
-    )
+
+    def store(tx: Tx) -> result.Ingested:
+        now = control.clock()
+        stored = result.ingest(tx, agent, order.id, metadata, receipt, now, listed=listed, outputs=sizes)
+        if stored.new:  # in the same transaction, so that no rollout sees the repair without its search
+            automatic.after_repair(tx, stored.order, now)
+        return stored
+
+    taken = await control.database.write(store)
     if taken.new:
         lifecycle.count_end(control.counts, taken.order)
         await asyncio.to_thread(outputs.settle, order.id)

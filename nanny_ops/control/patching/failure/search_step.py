@@ -57,3 +57,8 @@ def _limit_holds(tx: Tx, place: TargetId, downgraded: Sequence[RecentUpdate], re
         undone_here_only=sorted(here_only - gone),
     )
     failure_history.put(tx, status, own)
+
+
+def release(tx: Tx, place: TargetId, updates: Sequence[RecentUpdate]) -> None:
+    """End the holds of updates that a search has left downgraded without evidence against them."""
+    _limit_holds(tx, place, [], updates)

@@ -1,0 +1,107 @@
+"""Start the search for the faulty update after a task has repaired its guest by downgrading several updates.
+
+Two results are known at the start: the guest failed with all updates, and works without these. The test is the health
+check of the patch.
+"""
+
+import uuid
+from dataclasses import replace
+from datetime import datetime
+
+import msgspec
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import kind as downgrade_kind
+from nanny_ops.control.downgrades import steps, symptoms
+from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
+from nanny_ops.control.downgrades.search import ordering
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store import order_store, wakeup_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import failure_history, recent_updates
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.protocol.downgrade_run import SearchStep
+from nanny_ops.protocol.logic import remedy
+from nanny_ops.protocol.logic.remedy import Remedy
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.patch_report import PatchReport, restored
+
+
+def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
+    """Place the search that follows a task whose result was just stored; return None if no search follows."""
+    if order.vmid is None or order.guest_id is not None or order.spec.mode != "apply":
+        return None
+    report = restored(patch_store.report_of(tx, order.id) or {})
+    if not _needs_search(order, report) or search_of(tx, order) is not None:
+        return None
+    patch = order_store.find(tx, report.downgraded[0].patch_id) or order
+    place, terms = status_update.place(tx, order), patch.request_as(PatchSpec)
+    spec = DowngradeSpec(
+        agent_id=order.agent_id,
+        vmid=order.vmid,
+        search=True,
+        ignore_exclusion=terms.ignore_exclusion,
+        name=failure_history.name_of(tx, order),
+        place=place,
+        options=replace(steps.options_of(patch, is_guest=True), snapshot_max_age_hours=terms.snapshot_max_age_hours),
+        repaired_by=order.id,
+    )
+    # A failure that the patch job did not see at once will not show at once after a step either.
+    is_delayed = patch.id != order.id or terms.bake_seconds > 0
+    progress = _start(report, failure_history.at(tx, place).units, is_delayed=is_delayed)
+    search = downgrade_kind.KIND.build(order.team_id, msgspec.to_builtins(spec), order.created_by, now)
+    search = lifecycle.create(tx, replace(search, id=_search_id(order), result=msgspec.to_builtins(progress)))
+    wakeup_store.add(tx, search, now)
+    recent_updates.remember_search(tx, place, search.id)
+    return search
+
+
+def search_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:
+    """Return the search that has followed a task; None without one."""
+    return order_store.find(tx, _search_id(order))
+
+
+def _search_id(order: StoredOrder) -> str:
+    return f"{downgrade_kind.KIND.name}-{uuid.uuid5(uuid.NAMESPACE_URL, order.id)}"
+
+
+def _needs_search(order: StoredOrder, report: PatchReport) -> bool:
+    undo = order.request_as(PatchSpec).undo
+    if report.remedies is None or (undo is not None and undo.for_clients):  # no health check sees a client's failure
+        return False
+    tried, count = _tried(report), len(report.downgraded)
+    suspects = 0 if Remedy.DOWNGRADE_OTHERS in tried else count
+    facts = remedy.Facts(works=report.end == StepEnd.DOWNGRADED, suspects=suspects, others=count - suspects)
+    return facts.works and remedy.choose(facts, tried).remedy is Remedy.BISECT
+
+
+def _tried(report: PatchReport) -> list[Remedy]:
+    return [one for one in Remedy if report.remedies is not None and one in report.remedies.tried]
+
+
+def _start(report: PatchReport, failing: list[str], *, is_delayed: bool) -> Progress:
+    """Return the first state. The report lists the likeliest update first, and the search reinstalls that last."""
+    updates = report.downgraded
+    sources = list(dict.fromkeys(one.source for one in updates))
+    fixes = {one.source for one in updates if any(package.security for package in one.packages)}
+    preferred = sorted(reversed(sources), key=lambda source: (source == sources[0], source not in fixes))
+    search = SearchProgress(
+        candidates=updates,
+        groups=ordering.groups(preferred, {one.source: one.needs or () for one in updates}),
+        suspect="" if Remedy.DOWNGRADE_OTHERS in _tried(report) else sources[0],
+        failing=failing,
+        delayed=[symptoms.HEALTH] if is_delayed else [],
+        steps=[SearchStep(downgraded=[], result="fails"), SearchStep(downgraded=sorted(sources), result="works")],
+        is_checked=True,
+    )
+    lost = "\n".join(dict.fromkeys(one.text for one in report.losses()))
+    return Progress(
+        waiting=sources,
+        on_trial=updates,
+        symptoms=[symptoms.HEALTH],
+        symptom="ended",
+        descriptions={symptoms.HEALTH: lost or "the health check failed after the patch"},
+        search=search,
+    )
