@@ -14,7 +14,7 @@ from nanny_ops.control.orders.label import ORDER_LABELS as ORDER_LABELS
 from nanny_ops.control.orders.label import order_label as order_label
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.windows import rhythm
-from nanny_ops.protocol.logic import schedule_words, target_key, way_back
+from nanny_ops.protocol.logic import remedy, schedule_words, target_key
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.readiness import state_text
@@ -40,7 +40,7 @@ PROTECTIONS = {
     "require-backup": "Recent backup required",
     "none": "No snapshot, no rollback",
 }
-NO_PROTECTION = way_back.NO_PROTECTION
+NO_PROTECTION = remedy.NO_PROTECTION
 REBOOTS = {"never": "No reboot", "if-required": "Reboot if required", "always": "Always reboot"}
 #: What a maintenance may do to guests; the reasons of a plan name each by its option of the command line.
 ALLOWANCES = {
