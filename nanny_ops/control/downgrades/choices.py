@@ -57,9 +57,9 @@ def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[D
 
 def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
     """Return the likely packages and the possible ones. A later failure adds only its known cause."""
-    own = failure_history.of(machine.status)
+    own = failure_history.at(tx, machine.place)
     is_broken = condition.needs_repair_check(own)
-    likely, possible = (list(own.likely), list(own.candidates or own.search.guessed)) if is_broken else ([], [])
+    likely, possible = (list(own.likely), list(own.candidates or own.versions.guessed)) if is_broken else ([], [])
     likely += [version for one in regressions.open_at(tx, machine.place) for version in one.likely]
     return [name for name, _ in likely], [name for name, _ in possible]
 

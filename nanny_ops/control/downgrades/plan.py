@@ -165,7 +165,7 @@ def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
 
 def _offer(tx: Tx, machine: Machine) -> downgrade_offer.Offer:
     """Return the offer in the target's story, with its words on options and on the limits of a search."""
-    if not failure_history.of(machine.status).is_open:
+    if not failure_history.at(tx, machine.place).is_open:
         return downgrade_offer.Offer()
     return story.at(tx, machine.agent.team_id, machine.place).offer
 

@@ -2,10 +2,12 @@
 
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.migrations import calendar_urls, old_verdicts, open_searches
+from nanny_ops.control.migrations import calendar_urls, held_version_rows, old_verdicts, open_searches
 
 #: Each step with the first revision that does not need it, in the order in which they run.
 STEPS = (
+    ("0070", held_version_rows.fill),
+    ("0070", held_version_rows.convert_copies),
     ("0048", old_verdicts.fill_in),
     ("0067", calendar_urls.encrypt),
     ("0067", open_searches.abort),

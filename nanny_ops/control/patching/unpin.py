@@ -9,7 +9,6 @@ from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
@@ -48,13 +47,11 @@ class UnpinSpec:
     keep: list[str]
     #: The names and patterns to pin.
     holds: list[str] = field(default_factory=list)
-    #: Whether the pins of an open search are kept.
-    with_search: bool = False
     timeout_seconds: int = TIMEOUT_SECONDS
 
 
 class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
-    """Updates the pins of a host or a guest. An order of a user also removes the pins of an open search."""
+    """Updates the pins of a host or a guest."""
 
     name = "unpin"
     noun = "pin update"
@@ -64,15 +61,15 @@ class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: UnpinRequest, now: datetime) -> Draft:
         """Check the agent, its policy and the guest. Raises Conflict, NotFound, ValidationFailed."""
+        del person
         target = order_target.find(tx, agent, request.vmid)
         _require_allowed(tx, agent, target.vmid, now)
         if (guest := target.guest) is not None and guest.status == "stopped" and not guest.unknown_since:
             raise Conflict(f"{guest.name} is stopped, so its pins cannot be changed. Start the guest, and try again.")
         place = TargetId(agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
-        is_searching = person.id == AUTHOR and left_alone.exclusion_of(target.guest, now) is None
-        keep = pinning.lasting(tx, agent.team_id, place, now, with_search=is_searching)
+        keep = pinning.held(tx, agent.team_id, place)
         holds = hold_pins.wanted_at(tx, agent, target.guest, place, now)
-        spec = {"keep": keep, "holds": holds, "with_search": is_searching, "timeout_seconds": TIMEOUT_SECONDS}
+        spec = {"keep": keep, "holds": holds, "timeout_seconds": TIMEOUT_SECONDS}
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
 
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
@@ -82,9 +79,9 @@ class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
 
     def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
         """Also keep the pins that a patch has added while the order waited."""
-        del amends  # every agent that knows this kind accepts the change
+        del now, amends  # every agent that knows this kind accepts the change
         spec, place = order.request_as(UnpinSpec), status_update.place(tx, order)
-        lasting = pinning.lasting(tx, order.team_id, place, now, with_search=spec.with_search)
+        lasting = pinning.held(tx, order.team_id, place)
         return order.with_request(replace(spec, keep=sorted({*spec.keep, *lasting}))), ""
 
     def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
@@ -143,7 +140,7 @@ def remove_now(tx: Tx, team_id: str, places: Collection[TargetId], now: datetime
     """Order the removal of the pins that have ended on some targets; return sentences on that, empty without any."""
     ordered, staying = [], dict[str, list[str]]()
     for subject in _outside_searches(tx, team_id):
-        if (target := subject.target).place in places and _has_ended_pins(tx, team_id, subject, now):
+        if (target := subject.target).place in places and _has_ended_pins(tx, team_id, subject):
             placed = _obstacle(tx, target, now) or _place(tx, target, now)
             if isinstance(placed, str):
                 staying.setdefault(placed, []).append(target.name)
@@ -159,7 +156,7 @@ def remove_now(tx: Tx, team_id: str, places: Collection[TargetId], now: datetime
 
 
 def after_exclusion(tx: Tx, guest: Guest, now: datetime) -> str:
-    """Remove the pins of the search on an excluded guest, since no run continues it; return sentences on its pins."""
+    """Remove the ended pins of an excluded guest, since no patch does that; return sentences on its pins."""
     place = TargetId(guest.scope, f"{guest.kind}:{guest.vmid}")
     if not (seen := pinning.at(tx, place).seen):
         return ""
@@ -180,11 +177,8 @@ def _outside_searches(tx: Tx, team_id: str) -> list[hold_pins.Subject]:
     return [one for one in hold_pins.subjects(tx, team_id) if one.target.place not in searched]
 
 
-def _has_ended_pins(tx: Tx, team_id: str, subject: hold_pins.Subject, now: datetime) -> bool:
-    if not subject.pins.seen:
-        return False
-    is_searching = left_alone.exclusion_of(subject.target.guest, now) is None
-    return subject.pins.outlast(pinning.lasting(tx, team_id, subject.target.place, now, with_search=is_searching))
+def _has_ended_pins(tx: Tx, team_id: str, subject: hold_pins.Subject) -> bool:
+    return bool(subject.pins.seen) and subject.pins.outlast(pinning.held(tx, team_id, subject.target.place))
 
 
 def _with_outdated_pins(tx: Tx, team_id: str, now: datetime) -> Iterator[Candidate]:
@@ -199,7 +193,7 @@ def _with_outdated_pins(tx: Tx, team_id: str, now: datetime) -> Iterator[Candida
         if pins.removal_at is not None and not is_new and now - pins.removal_at < RETRY_AFTER:
             continue
         differs = pins.holds != dict.fromkeys(holds, True) or bool(holds and pins.endangered)
-        if (differs and (is_new or has_failed)) or _has_ended_pins(tx, team_id, subject, now):
+        if (differs and (is_new or has_failed)) or _has_ended_pins(tx, team_id, subject):
             yield subject.target
 
 

@@ -33,7 +33,6 @@ from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollout import PlannedPackage, RolloutRequest
 from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text import phrases
-from nanny_ops.protocol.text.plural import counted
 
 HEADING = "Held back"
 UNTIL_REPAIRED = "each run checks the health, and installs no updates until the fault is repaired"
@@ -276,7 +275,6 @@ def _of_target(
 ) -> Iterator[ReportItem]:
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
     key = target_key.parse(target.target)
-    patch = "patch the host by hand" if key.is_host else f"run 'nanny-ops patch {named}'"
     words = condition.of(own).words
     if told and condition.is_given_up(own) and is_left_out:
         is_told = told.order_id in target.orders.ids()  # by the item of its failure in this report
@@ -290,18 +288,18 @@ def _of_target(
         else:
             yield _of_story(target.name, words, told.as_record())
     elif held:
-        record = _held(own, held, patch, ("--host" if key.is_host else "--guest", named))
+        record = _held(own, held, ("--host" if key.is_host else "--guest", named))
         caveat = pinning.caveat(tx, target.place, [(one.name, one.version) for one in held])
         yield ReportItem(name=target.name, tone="warn", path=HOLDS).with_record(
             record.adding(note=phrases.value(caveat))
         )
 
 
-def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tuple[str, str]) -> ResultRecord:
+def _held(own: FailureHistory, held: list[PlannedPackage], where: tuple[str, str]) -> ResultRecord:
     """Return what is held on a working target. An optional command is a note, since an action calls for attention."""
-    search, versions = own.search, [(item.name, item.version) for item in held]
-    blamed = [version for version in versions if version in search.blamed]
-    guessed = [version for version in versions if version in (*search.pool, *search.held) and version not in blamed]
+    versions = [(item.name, item.version) for item in held]
+    blamed = [version for version in versions if version in own.versions.blamed]
+    guessed = [version for version in versions if version in own.versions.undecided]
     proofs: dict[Version, Proof] = {
         one: own.proof_of(one) if one in blamed else "undecided" for one in blamed + guessed
     }
@@ -316,12 +314,8 @@ def _held(own: FailureHistory, held: list[PlannedPackage], patch: str, where: tu
     )
     if undone := [item for item in held if (item.name, item.version) not in proofs]:
         record = result_record.merged(record, _undone(own, undone, where))
-    if guessed and search.has_given_up:
-        stopped = "the search was abandoned to avoid more rollbacks"
-        return record.adding(note=stopped, action=f"find the faulty update, hold that package, and {patch}")
-    if guessed:
-        failures = counted(search.limits.max_failures - search.failures, "more failed patch", "more failed patches")
-        return record.adding(planned=f"later runs test the candidates in groups, and stop after at most {failures}")
+    if guessed and own.versions.needs_admin:
+        return record.adding(action=held_versions.search_by_hand(where[1]))
     return record
 
 

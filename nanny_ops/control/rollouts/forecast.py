@@ -187,7 +187,7 @@ class Planner:
             return f"{refusal} The target is skipped unless a health check shows that {broken} is healthy."
         if doubt := self._gate.doubt(machine):
             return doubt
-        if (own.search.blamed or own.search.pool) and not self._suspects.holds_proven_cause(machine.place):
+        if (own.versions.blamed or own.versions.undecided) and not self._suspects.holds_proven_cause(machine.place):
             return _last_failure(own)
         if own.released:
             released = held_versions.describe(own.released)
@@ -361,6 +361,6 @@ def _cautions(
 
 
 def _last_failure(own: FailureHistory) -> str:
-    if own.refused_here:
-        return f"The installation of {held_versions.describe(own.refused_here)} failed."
+    if own.versions.refused:
+        return f"The installation of {held_versions.describe(own.versions.refused)} failed."
     return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."

@@ -158,16 +158,13 @@ def _replace_failed(run: Run, fleet: Availability) -> None:
 
 def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
     """Return whether a canary was rolled back for a version that is held back now, or that no other target wants."""
-    verdict, search = (
-        rollout_verdict.of(canary),
-        failure_history.at(run.tx, canary.place).search,
-    )
+    verdict, versions = rollout_verdict.of(canary), failure_history.at(run.tx, canary.place).versions
     undone = [Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED] if run.request.tries_on_guest else [Outcome.ROLLED_BACK]
     if verdict.level != "failed" or not verdict.reason(*undone):
         return False
-    if not search.pool:
-        return bool(search.blamed)
-    return "*" not in wanted and not any(name in wanted for name, _ in search.pool)
+    if not versions.undecided:
+        return bool(versions.blamed)
+    return "*" not in wanted and not any(name in wanted for name, _ in versions.undecided)
 
 
 def _promote_best(run: Run, fleet: Availability, waiting: Sequence[Target]) -> bool:

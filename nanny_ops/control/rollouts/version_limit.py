@@ -141,7 +141,7 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
     held = {item.name for item in left if item.why not in LEFT_BY_ALL}
     if run.request.tries_on_guest and not target.ring:
         # One of these is guilty, and no hold keeps it from the others. So the old versions count as the tested ones.
-        pool = failure_history.at(run.tx, target.place).search.pool
+        pool = failure_history.at(run.tx, target.place).versions.undecided
         held -= {bare_name(name) for name, _ in pool}
     changes, limit = patch_store.changes_of(run.tx, child.id), child.request_as(PatchSpec).limit or VersionLimit()
     own = {item.name for item in left if item.why == "pinned"} | (set(limit.untested) - held)

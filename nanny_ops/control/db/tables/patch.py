@@ -54,6 +54,24 @@ upkeep = Table(
     Index("ix_upkeep_team_id", "team_id"),
 )
 
+#: The versions that a target holds or has released after failures; see ``patching/failure/version_table.py``. The rows
+#: belong to the target's row of ``upkeep``, and move with it. ``position`` puts the likeliest suspect first.
+held_versions = Table(
+    "held_versions",
+    metadata,
+    Column("scope", Id, primary_key=True),
+    Column("target", String(128), primary_key=True),
+    Column("position", Integer, primary_key=True, autoincrement=False),
+    Column("package", Text, nullable=False),
+    Column("version", Text, nullable=False),
+    Column("evidence", String(16), nullable=False),
+    Column("state", String(16), nullable=False),
+    Column("undone_by", String(16), nullable=False),
+    Column("is_local", Boolean, nullable=False),
+    Column("has_proof", Boolean, nullable=False),
+    Column("group_name", Text, nullable=False),
+)
+
 #: Events of an order, for its followers; kept as long as the order. ``seq`` counts over all orders.
 order_events = Table(
     "order_events",

@@ -10,7 +10,7 @@ from sqlalchemy import ColumnElement, bindparam, delete, false, func, insert, se
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
-from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.patch import held_versions, upkeep
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.protocol.patch_report import SOURCE_FAULTS, Caution
@@ -140,8 +140,9 @@ def rescope(tx: Tx, old: str, new: str) -> None:
         moved = PatchStatus(**{**row._mapping, "scope": new})
         existing = find(tx, new, moved.target)
         if existing is None or (existing.looked_at or EPOCH) < (moved.looked_at or EPOCH):
-            put(tx, moved)
-    tx.connection.execute(delete(upkeep).where(upkeep.c.scope == old))
+            _copy(tx, TargetId(old, row.target), moved)
+    for table in (upkeep, held_versions):
+        tx.connection.execute(delete(table).where(table.c.scope == old))
 
 
 def follow(tx: Tx, old: str, new: str, agent_id: str) -> None:
@@ -151,7 +152,7 @@ def follow(tx: Tx, old: str, new: str, agent_id: str) -> None:
     found = (upkeep.c.scope == old) & (upkeep.c.agent_id == agent_id) & upkeep.c.target.in_(targets)
     for row in tx.connection.execute(select(upkeep).where(found)).all():
         if find(tx, new, row.target) is None:
-            put(tx, PatchStatus(**{**row._mapping, "scope": new}))
+            _copy(tx, TargetId(old, row.target), PatchStatus(**{**row._mapping, "scope": new}))
 
 
 def inherit(tx: Tx, old: str, new: str) -> None:
@@ -160,8 +161,20 @@ def inherit(tx: Tx, old: str, new: str) -> None:
     for row in tx.connection.execute(select(upkeep).where(upkeep.c.target == host_key(old))).all():
         moved = PatchStatus(**{**row._mapping, "target": host_key(new)})
         if find(tx, row.scope, moved.target) is None:
-            put(tx, moved)
-    tx.connection.execute(delete(upkeep).where(upkeep.c.target == host_key(old)))
+            _copy(tx, TargetId(row.scope, row.target), moved)
+    for table in (upkeep, held_versions):
+        tx.connection.execute(delete(table).where(table.c.target == host_key(old)))
+
+
+def _copy(tx: Tx, origin: TargetId, moved: PatchStatus) -> None:
+    """Store a patch status at another place, together with the held versions of its origin."""
+    rows = tx.connection.execute(select(held_versions).filter_by(scope=origin.scope, target=origin.key)).mappings()
+    place = {"scope": moved.scope, "target": moved.target}
+    copies = [{**row, **place} for row in rows]
+    put(tx, moved)
+    tx.connection.execute(delete(held_versions).filter_by(**place))
+    if copies:
+        tx.connection.execute(insert(held_versions), copies)
 
 
 def of_teams(

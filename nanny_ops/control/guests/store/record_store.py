@@ -14,7 +14,7 @@ from sqlalchemy import ColumnElement, delete, func, or_, select, update
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.advisory import cve_targets, exposures
 from nanny_ops.control.db.tables.core import agents, operations, packages
-from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.patch import held_versions, upkeep
 from nanny_ops.control.db.tables.proxmox import guests, snapshots
 from nanny_ops.control.db.tables.rollout import rollout_targets
 from nanny_ops.control.guests.signs import Signs
@@ -172,7 +172,8 @@ def rescope(tx: Tx, old: str, new: str) -> None:
 
 def _refile_over(tx: Tx, record: Record, scope: str, vmid: int) -> None:
     """File the rows of a guest that was set aside under a place, instead of what a first check has left there."""
-    tx.connection.execute(delete(upkeep).filter_by(scope=scope, target=f"{record.kind}:{vmid}"))
+    for table in (upkeep, held_versions):
+        tx.connection.execute(delete(table).filter_by(scope=scope, target=f"{record.kind}:{vmid}"))
     own_names = select(snapshots.c.name).filter_by(scope=record.id)
     tx.connection.execute(delete(snapshots).filter_by(scope=scope, vmid=vmid).where(snapshots.c.name.in_(own_names)))
     _refile(tx, record.id, record, scope, vmid)
@@ -180,7 +181,7 @@ def _refile_over(tx: Tx, record: Record, scope: str, vmid: int) -> None:
 
 def _refile(tx: Tx, old_scope: str, record: Record, scope: str, vmid: int) -> None:
     target = f"{record.kind}:{vmid}"
-    for table in (upkeep, cve_targets, exposures):
+    for table in (upkeep, held_versions, cve_targets, exposures):
         rows = update(table).filter_by(scope=old_scope, target=record.target)
         tx.connection.execute(rows.values(scope=scope, target=target))
     rows = update(snapshots).filter_by(scope=old_scope, vmid=record.vmid)

@@ -3,7 +3,7 @@
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.failure_history import FailureHistory, Failures
 from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.text.clock import EPOCH, stamp
 
@@ -28,7 +28,7 @@ def of(own: FailureHistory) -> Condition:
     return WORKS
 
 
-def needs_repair_check(own: FailureHistory) -> bool:
+def needs_repair_check(own: Failures) -> bool:
     """Return whether a check has to show a target repaired before a schedule patches it or its partners.
 
     A loss that has outlasted its rollback needs none, since no update is at fault.

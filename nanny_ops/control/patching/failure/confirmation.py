@@ -30,7 +30,7 @@ def confirm(
     status, packages = patch_status_store.find(tx, *place), _packages(updates)
     if status is None or not packages:
         return
-    own = failure_history.of(status)
+    own = failure_history.at(tx, place)
     ended = [one for one in own.regressions if one.symptom.key in symptom_keys] or [_of_test(updates, now)]
     keys = {one.symptom.key for one in ended}
     confirmed = [

@@ -124,13 +124,13 @@ def for_regression(tx: Tx, place: TargetId, named: str, known: KnownRegression) 
 
 def for_damage(tx: Tx, place: TargetId, named: str, own: FailureHistory) -> Offer:
     """Return the offer for a target that a patch has left broken."""
-    suspects = [name for name, _ in own.candidates or own.search.guessed]
+    suspects = [name for name, _ in own.candidates or own.versions.guessed]
     return of(tx, place, named, [name for name, _ in own.likely], own.damaged_at, suspects)
 
 
 def ended(own: FailureHistory) -> str:
     """Return a status if a check has shown the end of a symptom after the downgrade of one of its suspects."""
-    downgraded = set(own.downgraded).intersection(own.undone)
+    downgraded = set(own.downgraded)
     over = [one for one in own.regressions if not one.symptom.is_open and downgraded.intersection(one.likely)]
     if any(one.confirmed for one in over):
         return "a downgrade fixed the failure"

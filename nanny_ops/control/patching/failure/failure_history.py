@@ -5,9 +5,10 @@ check or a patch has seen that what was lost is back, or when an admin accepts t
 """
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
-from typing import Any
+from functools import cached_property
+from typing import Any, Self
 
 import msgspec
 
@@ -23,14 +24,12 @@ from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import image, status_update, updater
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import suspect_ranking
+from nanny_ops.control.patching.failure import failed_versions, suspect_ranking
 from nanny_ops.control.patching.failure.harm import Harm
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, distinct
-from nanny_ops.control.patching.failure.search import reading
-from nanny_ops.control.patching.failure.search.pool import Source
-from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Clones, Search
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
 from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.patching.failure.version_table import Failure, Row, Source, VersionTable
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.spec import PatchSpec
@@ -39,7 +38,7 @@ from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.logic import health, step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.search import Proof
@@ -50,6 +49,8 @@ from nanny_ops.protocol.verdict import DOWN, PASSED, Breakage, TargetVerdict
 MAX_UNITS = 16
 #: Harmful patches of a target that are kept.
 MAX_HARMFUL = 8
+#: Rollbacks in a row after which schedules skip a target, if one more follows.
+MAX_FAILURES = 4
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -63,8 +64,8 @@ class FailedTest:
 
 
 @dataclass(frozen=True, kw_only=True)
-class FailureHistory:
-    """A target after its patches so far."""
+class Failures:
+    """A target after its patches so far, as far as its patch status has that: without its held versions."""
 
     #: The name of the target, its last patch, and when that was placed.
     name: str = ""
@@ -77,23 +78,16 @@ class FailureHistory:
     in_a_row: int = 0
     #: Whether that was only its clone.
     broke_clone: bool = False
-    #: The versions that were confirmed before that failure, by whether they broke the target itself or only a clone.
-    confirmed_on_guest: list[Version] = field(default_factory=list)
-    confirmed_on_clone: list[Version] = field(default_factory=list)
-    #: Whether a failure of its search has shown only after its patch had passed, at the reboot.
+    #: Whether its last failure has shown only after its patch had passed, at the reboot.
     failed_at_reboot: bool = False
     #: Whether dpkg has left a suspect half installed on it, and no patch has put that in order since.
     is_half_installed: bool = False
-    #: The suspects that dpkg has refused without any harm. The cause may be its own, such as an immutable file.
-    refused_here: list[Version] = field(default_factory=list)
     #: The units that failed then, or had a part in it.
     units: list[str] = field(default_factory=list)
     #: Set while it needs repair, or its state is not known.
     damage: Damage | None = None
     #: The suspects of its last damage by their sources, the closest first; empty if the evidence sets one apart.
     guesses: list[Source] = field(default_factory=list)
-    #: The suspects that had their proof before the last patch that has left it broken or half installed.
-    proven_before: list[Version] = field(default_factory=list)
     #: A loss that has outlasted a rollback, until it is back or accepted. It keeps no update from the target.
     loss: Damage | None = None
     lost_at: datetime = EPOCH
@@ -101,24 +95,8 @@ class FailureHistory:
     harm: Harm | None = None
     #: When a rollback, a check or an admin's word has last ended a loss.
     restored_at: datetime = EPOCH
-    search: Search = field(default_factory=Search)
-    #: Suspects that a user has released, until they are installed or break it again.
-    released: list[Version] = field(default_factory=list)
-    #: Suspects that a user has released for this target alone, until they are installed or break it.
-    allowed: list[Version] = field(default_factory=list)
-    #: The suspects that clones have proven guilty.
-    guilty: list[Version] = field(default_factory=list)
-    #: Those of them that have broken only a rehearsal, and never the target.
-    guilty_on_clone: list[Version] = field(default_factory=list)
-    #: Versions that it blames and has kept, since an admin has accepted the loss. They stay held for the others.
-    accepted: list[Version] = field(default_factory=list)
-    #: The versions of patches that had passed, and that an admin has undone; and when that was last noticed.
-    undone: list[Version] = field(default_factory=list)
+    #: When it was last noticed that a patch was undone.
     undone_at: datetime = EPOCH
-    #: Those of them that a user has released elsewhere, so that they are held only here.
-    undone_here_only: list[Version] = field(default_factory=list)
-    #: Those of them that were downgraded on order, and not rolled back.
-    downgraded: list[Version] = field(default_factory=list)
     #: The last patches that have given it suspects.
     harmful_patches: list[str] = field(default_factory=list)
     #: What its regression checks have found, the most serious first, and what the last one could not read.
@@ -132,13 +110,6 @@ class FailureHistory:
     before: "FailureHistory | None" = None
 
     @property
-    def is_open(self) -> bool:
-        """Return whether anything of a failure is left."""
-        if self.has_observations or self.current_failed_test:
-            return True
-        return bool(self.has_failed or self.damage or self.loss or self.suspects or self.released or self.allowed)
-
-    @property
     def current_failed_test(self) -> FailedTest | None:
         """Return the admin's failed test, unless a patch or a downgrade was placed since."""
         return self.failed_test if self.failed_test and self.failed_test.at > self.placed_at else None
@@ -148,7 +119,7 @@ class FailureHistory:
         """Return whether it has any of the fields that no verdict on a patch changes."""
         return bool(self.regressions or self.unread or self.delayed)
 
-    def observing(self, other: "FailureHistory") -> "FailureHistory":
+    def observing(self, other: "Failures") -> Self:
         """Return it with those fields of another history."""
         return replace(self, regressions=other.regressions, unread=other.unread, delayed=other.delayed)
 
@@ -182,84 +153,99 @@ class FailureHistory:
         return (self.damage and self.damage.since) or self.broken_at
 
     @property
-    def suspects(self) -> list[Version]:
-        """Return all versions that it speaks against."""
-        return list(dict.fromkeys([*self.search.blamed, *self.search.pool, *self.accepted, *self.held]))
+    def was_downgraded(self) -> bool:
+        """Return whether an automatic downgrade has ended its last failure."""
+        return self.damage is None and self.harm is not None and self.harm.is_repaired_by_downgrade
 
     @property
-    def held(self) -> list[Version]:
-        """Return the versions that its own next patch leaves."""
-        return [*self.search.held, *self.undone]
-
-    @property
-    def accused(self) -> list[Version]:
-        """Return the versions against which its evidence is enough to hold them on other targets.
-
-        While it stays broken, no run can test a guess on it. So a guess counts too, if it is about one source.
-        """
-        guessed = self.search.guessed
-        if self.damage is None or len({number for _, number in guessed}) > 1:
-            guessed = []
-        blamed = [version for version in self.search.blamed if version not in self.refused_here]
-        return [*blamed, *self.accepted, *guessed]
+    def is_hopeless(self) -> bool:
+        """Return whether it is rolled back whatever is held back, so that only an admin should try again."""
+        return self.in_a_row > MAX_FAILURES
 
     @property
     def candidates(self) -> list[Version]:
         """Return all versions of its guesses."""
         return [version for source in self.guesses for version in source]
 
+
+@dataclass(frozen=True, kw_only=True)
+class FailureHistory(Failures):
+    """The failures of a target together with its rows of the table of held versions."""
+
+    versions: VersionTable = field(default_factory=VersionTable)
+
+    @property
+    def is_open(self) -> bool:
+        """Return whether anything of a failure is left."""
+        if self.has_observations or self.current_failed_test:
+            return True
+        return bool(self.has_failed or self.damage or self.loss or self.versions.rows)
+
+    @property
+    def suspects(self) -> list[Version]:
+        """Return all versions that it speaks against."""
+        return [row.key for row in self.versions.rows if row.is_blamed or row.is_undecided or row.undone_by]
+
+    @property
+    def held(self) -> list[Version]:
+        """Return the versions that its own next patch leaves."""
+        return self.versions.held
+
+    @property
+    def undone(self) -> list[Version]:
+        """Return the versions that were rolled back or downgraded after their installation."""
+        return self.versions.undone
+
+    @property
+    def downgraded(self) -> list[Version]:
+        """Return those of them that were downgraded."""
+        return self.versions.downgraded
+
+    @property
+    def released(self) -> list[Version]:
+        """Return the suspects that a user has released, until they are installed or break it again."""
+        return self.versions.in_state("released")
+
+    @cached_property
+    def accused(self) -> list[Version]:
+        """Return the versions against which its evidence is enough to hold them on other targets.
+
+        While it stays broken, no run can test a guess on it. So a guess counts too, if it is about one source.
+        """
+        guessed = self.versions.guessed
+        if self.damage is None or len({number for _, number in guessed}) > 1:
+            guessed = []
+        return [*(row.key for row in self.versions.rows if row.is_blamed and row.evidence != "refused"), *guessed]
+
     @property
     def is_guessing(self) -> bool:
-        """Return whether it is broken, and neither the evidence nor a clone sets a suspect apart."""
-        return bool(self.damage and self.guesses) and set(self.guilty).isdisjoint(self.candidates)
+        """Return whether it is broken, and neither the evidence nor a bisection sets a suspect apart."""
+        return bool(self.damage and self.guesses) and set(self.versions.confirmed).isdisjoint(self.candidates)
 
     @property
     def likely(self) -> list[Version]:
         """Return the versions that the evidence blames for its failed patches."""
-        return [] if self.is_guessing else self.search.blamed
-
-    @property
-    def proven_by_tries(self) -> list[Version]:
-        """Return the versions that tries have proven guilty; a release ends their hold, and not their proof."""
-        return [*self.search.proven, *(version for version in self.search.once_proven if version in self.released)]
+        return [] if self.is_guessing else self.versions.blamed
 
     def has_proof(self, version: Version) -> bool:
-        """Return whether a rollback, a try or a downgrade has ended the failure of which a version is suspected."""
-        if version in self.guilty or version in self.proven_before:
-            return True
-        if self.damage or self.is_half_installed:
-            return False
-        return version in self.undone or version not in self.accepted
+        """Return whether a rollback or a downgrade has ended the failure of which a version is suspected."""
+        row = self.versions.row(version)
+        return row.has_proof or not (self.damage or self.is_half_installed or row.state == "accepted")
 
     def keeps(self, version: Version) -> bool:
         """Return whether a suspect stays held until it is replaced or released, so that no run tries it again."""
         if any(version not in one.held_once for one in self.regressions_by(version)):
             return True
-        return self.search.keeps(version) or version in self.accepted or version in self.undone
-
-    def broke_only_clone(self, version: Version) -> bool:
-        """Return whether the failure of which a version is suspected happened only on a clone."""
-        return version in self.confirmed_on_clone or (self.broke_clone and version not in self.confirmed_on_guest)
-
-    def failing(self, versions: Collection[Version], *, on_clone: bool) -> "FailureHistory":
-        """Return the history after these versions failed. That changes nothing about the evidence against others."""
-        weak = [one for one in self.proven_by_tries if self.broke_only_clone(one)]
-        return replace(
-            self,
-            broke_clone=on_clone,
-            confirmed_on_guest=[one for one in self.proven_by_tries if one not in weak],
-            confirmed_on_clone=[one for one in weak if one not in versions],
-        )
+        return version in self.suspects and self.versions.row(version).state != "untested"
 
     def proof_of(self, version: Version) -> Proof:
         """Return how sure it is that a suspect has broken the target."""
-        if version in self.guilty:
-            return "rehearsal" if version in self.guilty_on_clone else "clone"
-        if version in self.proven_by_tries:
-            return "rehearsal" if self.broke_only_clone(version) else "guest"
-        if version in self.refused_here:
-            return "installation"
-        return "suspected" if version in self.search.blamed else "undecided"
+        row = self.versions.row(version)
+        if row.evidence == "confirmed":
+            return "guest"
+        if not row.is_blamed:
+            return "undecided"
+        return "installation" if row.evidence == "refused" else "suspected"
 
     def found_at(self, version: Version) -> datetime:
         """Return when a version has become its suspect, or a later one has."""
@@ -267,38 +253,29 @@ class FailureHistory:
             return found[0].found_at
         return self.undone_at if version in self.undone else self.broken_at
 
-    @property
-    def is_hopeless(self) -> bool:
-        """Return whether it is rolled back whatever is held back, so that only an admin should try again."""
-        return self.in_a_row > MAX_FAILURES
-
     def is_tried_by(self, names: Collection[str]) -> bool:
         """Return whether an update of these packages may bring the failure back."""
-        suspects = {name for name, _ in (*self.search.blamed, *self.search.pool, *self.search.freed, *self.released)}
+        suspects = {row.package for row in self.versions.rows if row.evidence != "none" or row.state == "untested"}
         return bool(names) and bool(self.in_a_row or suspects.intersection(names))
 
-    def releasing(self, versions: Collection[Version]) -> "FailureHistory":
+    def releasing(self, versions: Collection[Version]) -> Self:
         """Return the history in which these suspects are tried again, also if the target was given up."""
-        found = [
-            version for version in versions if version in (*self.search.blamed, *self.search.pool, *self.search.held)
-        ]
-        accepted = [version for version in self.accepted if version not in versions]
-        refused_here = [version for version in self.refused_here if version not in versions]
-        rest = replace(self, accepted=accepted, refused_here=refused_here)
-        if not found:
-            return rest
-        tries = min(self.in_a_row, MAX_FAILURES)
-        return replace(rest, search=self.search.without(found), released=[*self.released, *found], in_a_row=tries)
+        if (rest := self.versions.releasing(versions)) == self.versions:
+            return self
+        return replace(self, versions=rest, in_a_row=min(self.in_a_row, MAX_FAILURES))
 
 
-def of(status: PatchStatus | None) -> FailureHistory:
-    """Return the failure history in a patch status; an empty one if it has none."""
-    return _read((status and status.body.get(KEY)) or {})
+def of(status: PatchStatus | None) -> Failures:
+    """Return the failures in a patch status. That needs no query; :func:`at` also reads the held versions."""
+    return msgspec.convert((status and status.body.get(KEY)) or {}, Failures)
 
 
 def at(tx: Tx, place: TargetId) -> FailureHistory:
-    """Return the failure history of a target."""
-    return of(patch_status_store.find(tx, *place))
+    """Return the failure history of a target; an empty one if it has none."""
+    status = patch_status_store.find(tx, *place)
+    if status is None or not status.body.get(KEY):
+        return FailureHistory()
+    return _read(status.body[KEY], failure_history_store.versions_at(tx, place))
 
 
 def of_target(tx: Tx, order: StoredOrder) -> FailureHistory:
@@ -306,15 +283,17 @@ def of_target(tx: Tx, order: StoredOrder) -> FailureHistory:
     return at(tx, status_update.place(tx, order))
 
 
-def _read(body: dict[str, Any]) -> FailureHistory:
-    return msgspec.convert(body, FailureHistory)
+def _read(body: dict[str, Any], rows: Sequence[dict[str, Any]]) -> FailureHistory:
+    return replace(msgspec.convert(body, FailureHistory), versions=VersionTable(tuple(Row(**row) for row in rows)))
 
 
 def of_team(tx: Tx, team_id: str) -> dict[TargetId, FailureHistory]:
     """Return the open failure histories of a team."""
 
     def read() -> dict[TargetId, FailureHistory]:
-        found = {place: _read(body) for place, body in failure_history_store.of_team(tx, team_id).items()}
+        bodies = failure_history_store.of_team(tx, team_id)
+        rows = failure_history_store.versions_of_team(tx, team_id, bodies)
+        found = {place: _read(body, rows[place]) for place, body in bodies.items()}
         return {place: item for place, item in sorted(found.items()) if item.is_open}
 
     return tx.found(("failure histories", team_id), read)
@@ -324,8 +303,9 @@ def proven(tx: Tx, team_id: str, versions: Collection[Version], but: TargetId | 
     """Return those of the versions that a target runs which needs no repair, ``but`` for one target."""
     histories = of_team(tx, team_id)
     unwell = {but, *(place for place, item in histories.items() if item.damage or item.is_half_installed)}
-    against = {(place, version) for place, item in histories.items() for version in (*item.accepted, *item.undone)}
+    against: set[tuple[TargetId, Version]] = set()
     for place, item in histories.items():
+        against.update((place, version) for version in (*item.versions.in_state("accepted"), *item.undone))
         against.update((place, version) for one in item.regressions for version in one.held)
     return {
         version
@@ -391,7 +371,7 @@ def record(
     """
     place = status_update.place(tx, patch)
     status = patch_status_store.find(tx, *place) or PatchStatus(*place, patch.team_id)
-    stored = of(status)
+    stored = at(tx, place)
     if verdict.level in {"pending", "skipped"} or (patch.created_at < stored.placed_at and not is_present):
         return
     if verdict.level not in PASSED and step_end.was_prevented(patch_verdict.end_of(tx, patch)):
@@ -399,8 +379,8 @@ def record(
     if not may_have_suspects(patch) and not (verdict.level in DOWN or verdict.changed):
         return  # the guest is as it was, and its patches go on
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
-    old = replace(old, undone=stored.undone, undone_at=stored.undone_at, undone_here_only=stored.undone_here_only)
-    old = replace(old, downgraded=stored.downgraded).observing(FailureHistory())
+    old = replace(old, versions=old.versions.undone_as(stored.versions), undone_at=stored.undone_at)
+    old = old.observing(Failures())
     if verdict.level in PASSED and not old.is_open and not verdict.reason("downgraded"):
         put(tx, status, FailureHistory(name=stored.name).observing(stored) if stored.has_observations else None)
         return
@@ -413,9 +393,9 @@ def record(
         before=old,
     )
     if verdict.reason("downgraded"):
-        new = _after_downgrade(tx, new, patch, verdict)
-    new = replace(new, guilty=[version for version in new.guilty if version in new.search.blamed])
-    new = replace(new, refused_here=[version for version in new.refused_here if version in new.search.blamed])
+        new = _after_downgrade(tx, new, patch, verdict, looks)
+        if stored.order_id == patch.id and stored.was_downgraded and new.was_downgraded:
+            new = replace(new, versions=stored.versions)  # the bisection may have reinstalled some since
     if verdict.is_restored or ((old.damage or old.loss) and not (new.damage or new.loss)):
         new = replace(new, restored_at=patch.finished_at or patch.created_at)
     # A second verdict on the same patch must not undo a release.
@@ -425,7 +405,7 @@ def record(
 def acquit(tx: Tx, place: TargetId, order_id: str, symptom: str) -> None:
     """Keep only the loss of a patch whose symptom has outlasted the rollback, so that its updates are not the cause."""
     status = patch_status_store.find(tx, *place)
-    own = of(status)
+    own = at(tx, place)
     if status is not None and own.order_id == order_id and (old := own.before) is not None:
         new = replace(old.observing(own), name=own.name, order_id=order_id, placed_at=own.placed_at, before=old)
         if own.damage is not None and old.damage is None:
@@ -435,9 +415,9 @@ def acquit(tx: Tx, place: TargetId, order_id: str, symptom: str) -> None:
 
 
 def set_loss_apart(tx: Tx, place: TargetId, order_id: str, symptom: str) -> None:
-    """Keep the suspects of a patch, and let its search go on beside another loss, which has outlasted the rollback."""
+    """Keep a patch's suspects, and allow its other updates despite a second loss that outlasted the rollback."""
     status = patch_status_store.find(tx, *place)
-    own = of(status)
+    own = at(tx, place)
     if status is None or own.damage is None or own.damage.order_id != order_id:
         return
     verdict = replace(own.damage.known_verdict, breakage=Breakage(what=symptom))
@@ -456,35 +436,19 @@ def has_unreached(tx: Tx, patch: StoredOrder, own: FailureHistory) -> bool:
     return bool(report.failed_packages()) or any(not first_match(name, spec.excluded) for name in names)
 
 
-def record_tries(tx: Tx, place: TargetId, search: Search) -> None:
-    """Record the search of a target as its tries on clones have left it."""
-    if (status := patch_status_store.find(tx, *place)) is not None:
-        own, clones = of(status), search.clones or Clones(versions=[])
-        earlier = [one for one in own.guilty if one not in clones.versions]
-        # Until a clone has passed, clones may fail without any update.
-        guilty = [*earlier, *(one for one in search.found if one in clones.versions and clones.passed)]
-        on_clone = [
-            one for one in guilty if (one in own.guilty_on_clone if one in earlier else own.broke_only_clone(one))
-        ]
-        put(tx, status, replace(own, search=search, guilty=guilty, guilty_on_clone=on_clone))
-
-
 def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now: datetime) -> None:
     """Record that an admin has undone these versions on the target of an order."""
-    if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is not None:
-        own = of(status)
-        own = replace(own, undone_here_only=[one for one in own.undone_here_only if one not in versions])
-        downgraded = set(own.downgraded).intersection(own.undone).difference(versions)
-        if patch_downgrade.is_downgrade(order):
-            downgraded.update(versions)
-        own = replace(own, downgraded=sorted(downgraded), allowed=[one for one in own.allowed if one not in versions])
-        put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
+    place = status_update.place(tx, order)
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        own = at(tx, place)
+        table = own.versions.undoing(versions, "downgrade" if patch_downgrade.is_downgrade(order) else "rollback")
+        put(tx, status, replace(own, name=name_of(tx, order), versions=table, undone_at=now))
 
 
 def record_test(tx: Tx, place: TargetId, failed: FailedTest | None) -> None:
     """Record that the admin's own test has failed, or with None that it has passed."""
     if (status := patch_status_store.find(tx, *place)) is not None and of(status).failed_test != failed:
-        put(tx, status, replace(of(status), failed_test=failed))
+        put(tx, status, replace(at(tx, place), failed_test=failed))
 
 
 def blame_downgraded(
@@ -492,26 +456,29 @@ def blame_downgraded(
 ) -> None:
     """Record that the downgrade of some versions has repaired a target, which clears those that it still runs."""
     if (status := patch_status_store.find(tx, *place)) is not None:
-        own = of(status)
-        search = own.search.without(installed).blaming(guilty)
-        if is_confirmed:
-            search = replace(search, proven=list(dict.fromkeys([*search.proven, *guilty])))
-        put(tx, status, replace(own, search=search))
+        own = at(tx, place)
+        table = own.versions.blaming(guilty, "confirmed" if is_confirmed else "suspected")
+        put(tx, status, replace(own, versions=table.clearing(set(installed).difference(guilty, own.undone))))
+
+
+def clear(tx: Tx, place: TargetId, versions: Collection[Version]) -> None:
+    """Record that a target neither holds nor blames these versions any more."""
+    if (status := patch_status_store.find(tx, *place)) is not None and (own := at(tx, place)).versions.rows:
+        put(tx, status, replace(own, versions=own.versions.clearing(versions)))
 
 
 def repaired(tx: Tx, place: TargetId, order_id: str, now: datetime) -> None:
     """Record that a target was seen as healthy as before a patch; that says nothing about an earlier loss."""
     status = patch_status_store.find(tx, *place)
-    own = of(status)
+    own = at(tx, place)
     if status is not None and own.damage is not None and own.damage.order_id == order_id:
-        search = reading.with_current_limits(tx, place, own.search)
-        put(tx, status, replace(own, damage=None, restored_at=now, search=search))
+        put(tx, status, replace(own, damage=None, restored_at=now))
 
 
 def accept_loss(tx: Tx, place: TargetId, now: datetime) -> None:
     """Record an admin's word that a target needs no repair. That does not clear its suspects for the other targets."""
     status = patch_status_store.find(tx, *place)
-    own = of(status)
+    own = at(tx, place)
     if status is not None and own.first_symptom is not None:
         symptom = own.first_symptom.symptom
         audit.note(tx, "patch.accept_loss", symptom.patch_id, now, status.team_id, name=own.name, loss=symptom.text)
@@ -524,8 +491,8 @@ def accept_loss(tx: Tx, place: TargetId, now: datetime) -> None:
     if status is None or (damage := own.damage or own.loss) is None:
         return
     audit.note(tx, "patch.accept_loss", damage.order_id, now, status.team_id, name=own.name, loss=damage.text)
-    accepted = sorted(set(own.accused)) if own.damage else own.accepted
-    put(tx, status, replace(own, damage=None, loss=None, accepted=accepted, restored_at=now))
+    table = own.versions.accepting(own.accused if own.damage else ())
+    put(tx, status, replace(own, damage=None, loss=None, versions=table, restored_at=now))
 
 
 def _after(
@@ -542,13 +509,13 @@ def _after(
         return _after_harmless(tx, old, patch, verdict, changes)
     if patch.outcome == Outcome.REHEARSAL_FAILED and _has_known_cause(old, changes):
         return old  # a clone's failure is the weaker evidence, and must not replace the proof
-    is_try = bool(patch.request_as(PatchSpec).follows)  # the search bounds these itself
+    is_try = bool(patch.request_as(PatchSpec).follows)  # the patches of one run count once
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + (not is_try))
-    new = new.failing({(one.name, one.version) for one in changes}, on_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
+    new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
         damage = Damage.of(patch.id, verdict, _reports(tx, patch, looks), patch.request_as(PatchSpec).probes)
         damage = old.damage.adding(damage) if old.damage else replace(damage, since=new.broken_at)
-        new = replace(new, damage=damage, harm=None, in_a_row=old.in_a_row, proven_before=_with_proof(old))
+        new = replace(new, damage=damage, harm=None, in_a_row=old.in_a_row, versions=_with_proofs(old))
         new = replace(new, guesses=old.guesses if old.damage else [])
     else:
         harm = Harm.of(patch.id, verdict)
@@ -558,30 +525,39 @@ def _after(
     ranking, reports = rank(tx, patch, changes, looks), _reports(tx, patch, looks)
     if reports[-1].end == StepEnd.LOSS_STAYS and not health.blames_updates(reports[-1], reports[-1]):
         return new
-    pool = reading.pool(tx, patch, ranking, changes)
+    failure = _failure(tx, patch, ranking, changes)
     if is_down and (old.damage is None or old.damage.is_only_doubt):
-        new = replace(new, guesses=pool.sources_of(ranking.candidates))
-    is_searched = bool(old.search.pools or old.search.freed)
-    search = replace(old.search, limits=reading.limits(tx, patch, reports, old.search))
+        new = replace(new, guesses=failure.sources_of(ranking.candidates))
+    is_continued = bool(old.versions.untested)
     return replace(
         new,
         harmful_patches=[*old.harmful_patches, patch.id][-MAX_HARMFUL:],
-        failed_at_reboot=(is_searched and old.failed_at_reboot) or reading.was_rebooted(patch, reports[-1]),
-        units=list(dict.fromkeys([*_units(reports), *(old.units if is_searched else ())]))[:MAX_UNITS],
-        search=search.after_failure(pool),
-        allowed=[version for version in old.allowed if version not in ranking.versions],
-        released=[version for version in old.released if version not in ranking.versions],
+        failed_at_reboot=(is_continued and old.failed_at_reboot) or _was_rebooted(patch, reports[-1]),
+        units=list(dict.fromkeys([*_units(reports), *(old.units if is_continued else ())]))[:MAX_UNITS],
+        versions=new.versions.after_failure(failure),
     )
 
 
+def _failure(tx: Tx, patch: StoredOrder, ranking: Ranking, changes: Sequence[PackageChange]) -> Failure:
+    return failed_versions.of(ranking, changes, failed_versions.source_names(tx, status_update.place(tx, patch)))
+
+
+def _was_rebooted(patch: StoredOrder, report: PatchReport) -> bool:
+    """Return whether a patch has passed by itself, and a reboot was to follow it."""
+    rule = patch.request_as(PatchSpec).reboot
+    has_passed = patch.outcome in {*GOOD, Outcome.PARTIAL} or report.end == StepEnd.INSTALLATION_REPAIRED
+    return has_passed and (rule == "always" or (rule == "if-required" and bool(report.reboot_required)))
+
+
 def _has_known_cause(own: FailureHistory, changes: Sequence[PackageChange]) -> bool:
-    """Return whether one of these versions is held, and proven to have broken the target itself."""
-    held = {(change.name, change.version) for change in changes}.intersection(own.search.found)
-    return any(own.proof_of(version) in {"guest", "clone"} for version in held)
+    """Return whether one of these versions is held, and confirmed to have broken the target itself."""
+    versions = {(change.name, change.version) for change in changes}
+    return bool(versions.intersection(own.versions.confirmed, own.versions.blamed))
 
 
-def _with_proof(own: FailureHistory) -> list[Version]:
-    return [version for version in own.held if own.has_proof(version)]
+def _with_proofs(own: FailureHistory) -> VersionTable:
+    """Return the versions of a target that a patch leaves broken; the earlier suspects keep their proof."""
+    return own.versions.with_proofs([version for version in own.suspects if own.has_proof(version)])
 
 
 def _after_harmless(
@@ -591,13 +567,11 @@ def _after_harmless(
     (report,) = _reports(tx, patch, ())
     pending = pending_names(tx, patch)
     status = patch_status_store.find(tx, *status_update.place(tx, patch)) if old.downgraded else None
-    pending |= image.still_downgraded(status, set(old.downgraded).intersection(old.undone), report)
+    pending |= image.still_downgraded(status, set(old.downgraded), report)
     new = replace(
         old,
         is_half_installed=old.is_half_installed and report.leaves_half_installed,
-        released=[version for version in old.released if version[0] in pending],
-        allowed=[version for version in old.allowed if version[0] in pending],
-        undone=[version for version in old.undone if version[0] in pending],
+        versions=old.versions.while_broken(pending),
     )
     if old.loss is not None and old.loss.is_ended_by(report):
         new = replace(new, loss=None)
@@ -606,11 +580,9 @@ def _after_harmless(
     if old.is_hopeless and not verdict.changed:
         return replace(new, damage=None)  # only an installation shows that it bears one
     installed = {(change.name, change.version) for change in changes}
-    search = reading.with_current_limits(tx, status_update.place(tx, patch), old.search)
-    unasked = reading.unasked(patch, report, pending)
-    search = search.after_pass(installed, pending, unasked, is_continued=reading.is_continued(tx, patch))
-    harm = old.harm if search.blamed or search.pool or new.is_half_installed else None
-    return replace(new, in_a_row=0, damage=None, harm=harm, search=search)
+    table = old.versions.after_pass(installed, pending)
+    harm = old.harm if table.blamed or table.undecided or new.is_half_installed else None
+    return replace(new, in_a_row=0, damage=None, harm=harm, versions=table)
 
 
 def _after_stop(
@@ -623,37 +595,42 @@ def _after_stop(
     if not failed:
         return old
     installed = {(one.name, one.version) for one in changes}.difference(failed)
-    pending = pending_names(tx, patch)
+    table = _with_proofs(old).after_pass(installed, pending_names(tx, patch) | {name for name, _ in failed})
     return replace(
-        old.failing(failed, on_clone=False),
+        old,
+        broke_clone=False,
         broken_at=patch.finished_at or patch.created_at,
         harm=Harm.of(patch.id, verdict),
         is_half_installed=report.leaves_half_installed,
-        proven_before=_with_proof(old),
-        refused_here=[*old.refused_here, *(failed if report.end == StepEnd.INSTALLATION_REPAIRED else ())],
-        search=old.search.after_pass(installed, pending, unasked=pending).blaming(failed),
-        allowed=[version for version in old.allowed if version not in failed],
-        released=[version for version in old.released if version not in failed],
+        versions=table.blaming(failed, "refused" if report.end == StepEnd.INSTALLATION_REPAIRED else "suspected"),
     )
 
 
-def _after_downgrade(tx: Tx, own: FailureHistory, patch: StoredOrder, verdict: TargetVerdict) -> FailureHistory:
-    """Return a history that also holds the versions whose downgrade has repaired the target during its patch."""
-    (report,) = _reports(tx, patch, ())
-    guilty = [(one.name, one.version) for one in report.mended_by()]
-    replacements = [
-        [(one.name, one.version) for one in update.packages if one.is_upgrade]
-        for update in report.downgraded
-        if not all(one.is_upgrade for one in update.packages)
-    ]
+def _after_downgrade(
+    tx: Tx, own: FailureHistory, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[str]
+) -> FailureHistory:
+    """Return a history that also holds the versions whose downgrade has repaired the target after its patch.
+
+    A single update is suspected. Several updates are candidates until the bisection reinstalls the harmless ones.
+    """
+    reports, ended_at = _reports(tx, patch, looks), patch.finished_at or patch.created_at
+    updates = [update for report in reports for update in report.downgraded]
+    upgrades = [[(one.name, one.version) for one in update.packages if one.is_upgrade] for update in updates]
+    versions = [version for some in upgrades for version in some]
+    if len({update.source for update in updates}) > 1:
+        table = own.versions.blaming(versions, "candidate").undoing(versions, "downgrade", is_local=True)
+        own = replace(own, undone_at=ended_at)
+    else:
+        replacements = [some for some, one in zip(upgrades, updates, strict=True) if len(some) < len(one.packages)]
+        mended = [(one.name, one.version) for report in reports for one in report.mended_by()]
+        table = own.versions.blaming(mended or versions, groups=filter(None, replacements))
     return replace(
-        own.failing(guilty, on_clone=False),
-        broken_at=patch.finished_at or patch.created_at,
+        own,
+        broke_clone=False,
+        broken_at=ended_at,
         harm=None if own.damage else Harm.of(patch.id, verdict),
-        units=list(dict.fromkeys([*_units([report]), *own.units]))[:MAX_UNITS],
-        search=own.search.blaming(guilty, replacements),
-        allowed=[version for version in own.allowed if version not in guilty],
-        released=[version for version in own.released if version not in guilty],
+        units=list(dict.fromkeys([*_units(reports), *own.units]))[:MAX_UNITS],
+        versions=table,
     )
 
 
@@ -691,9 +668,13 @@ def name_of(tx: Tx, order: StoredOrder) -> str:
 
 
 def put(tx: Tx, status: PatchStatus, history: FailureHistory | None) -> None:
-    """Store a history in a patch status; None removes it."""
+    """Store a history in a patch status, and its versions in their table; None removes it."""
     body: dict[str, Any] = {name: value for name, value in status.body.items() if name != KEY}
     if history is not None:
         body[KEY] = msgspec.json.decode(msgspec.json.encode(history))
+        del body[KEY]["versions"]
+    if KEY in body or KEY in status.body:
+        rows = [asdict(row) for row in history.versions.rows] if history else []
+        failure_history_store.put_versions(tx, TargetId(status.scope, status.target), rows)
     if body != status.body:
         patch_status_store.put(tx, replace(status, body=body))

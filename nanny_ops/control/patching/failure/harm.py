@@ -14,7 +14,7 @@ class Harm:
 
     order_id: str
     verdict: TargetVerdict
-    #: Those of the patch and of its tries, and the time whose writes they have discarded, if all of that is known.
+    #: The rollbacks of its run, and the time whose writes they have discarded, if all of that is known.
     rollbacks: int = 0
     discarded_seconds: int | None = None
     #: Of the rollbacks whose clock times are known.
@@ -31,14 +31,17 @@ class Harm:
             periods=data_loss.periods(verdict.discarded_from, verdict.discarded_seconds),
         )
 
-    def adding(self, failed_try: Self) -> Self:
-        """Return the harm after one of its tries has failed too."""
-        times = [one.discarded_seconds for one in (self, failed_try) if one.rollbacks]
+    def adding(self, later: Self) -> Self:
+        """Return the harm after the patch without the suspects has failed too."""
+        times = [one.discarded_seconds for one in (self, later) if one.rollbacks]
         seconds = sum(filter(None, times)) if times and None not in times else None
-        periods = [*self.periods, *failed_try.periods]
-        return replace(
-            self, rollbacks=self.rollbacks + failed_try.rollbacks, discarded_seconds=seconds, periods=periods
-        )
+        periods = [*self.periods, *later.periods]
+        return replace(self, rollbacks=self.rollbacks + later.rollbacks, discarded_seconds=seconds, periods=periods)
+
+    @property
+    def is_repaired_by_downgrade(self) -> bool:
+        """Return whether a downgrade has ended the failure."""
+        return self.verdict.reason("downgraded") is not None
 
     def discarded(self) -> list[str]:
         """Return the Data loss values of all its rollbacks."""

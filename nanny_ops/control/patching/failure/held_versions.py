@@ -20,28 +20,22 @@ def charge(
 ) -> str:
     """Return the predicate of a sentence on a version, and the targets that it broke or may have broken.
 
-    One that ``is_stored`` with an order has to stay true after a try has proven or cleared the suspect. A proof
-    is about the version and its ``siblings`` as a whole.
+    One that ``is_stored`` with an order has to stay true after a bisection has confirmed or cleared the suspect.
+    A proof is about the version and its ``siblings`` as a whole.
     """
-    on_guest = [item for item in broken if not item.broke_only_clone(version)]
-    groups = [item.search.group_of(version) for item in on_guest]
+    groups = [item.versions.group_of(version) for item in broken]
     if groups and all(len(group) > 1 for group in groups):
         others = join_names([name for name, _ in groups[0] if name != version[0]])
-        return f"can only be installed together with {others}, and one of these updates broke {_names(on_guest)}"
-    shared = [one[0] for one in siblings if any(one in (*item.guilty, *item.proven_by_tries) for item in broken)]
+        return f"can only be installed together with {others}, and one of these updates broke {_names(broken)}"
+    shared = [one[0] for one in siblings if any(one in item.versions.confirmed for item in broken)]
     together = f", together with {join_names(shared)}" if shared else ""
-    proven = [item for item in broken if version in item.guilty]
-    if names := _names(item for item in proven if version not in item.guilty_on_clone):
-        return f"broke {names} (confirmed on a clone){together}"
-    if proven:
-        return f"broke a clone of {_names(proven)}, which has no network{together}"
-    if names := _names(item for item in on_guest if version in item.search.proven):
+    if names := _names(item for item in broken if version in item.versions.confirmed):
         return f"broke {names} (confirmed){together}"
     if names := _names(item for item in broken if version in confirmed_by_downgrade(item)):
         return f"broke {names} (confirmed: a downgrade fixed the failure)"
-    if broken and all(version in item.refused_here for item in broken):
+    if broken and all(version in item.versions.refused for item in broken):
         return f"failed to install on {_names(broken)}"
-    if broken and all(version in item.undone and version in item.downgraded for item in broken):
+    if broken and all(version in item.downgraded for item in broken):
         return f"was downgraded on {_names(broken)}"
     regressed = [item for item in broken if item.regressions_by(version)]
     if regressed and not any(version in item.accused for item in broken):
@@ -72,8 +66,7 @@ def with_proofs(own: FailureHistory, versions: Iterable[Version]) -> list[HeldVe
 
 def held(own: FailureHistory, versions: Collection[Version]) -> list[str]:
     """Return the Held values for versions that the next patch of a target skips."""
-    undecided = [one for one in versions if own.proof_of(one) == "undecided" or one in own.search.doubted]
-    candidates = [one for one in undecided if is_on_trial(one, [own])]
+    candidates = [one for one in versions if own.versions.row(one).is_undecided]
     return held_text.held([one for one in versions if one not in candidates], candidates)
 
 
@@ -88,8 +81,16 @@ def release_command(versions: Iterable[Version], *options: str) -> str:
     return shlex.join(["nanny-ops", "hold", "remove", *labels, *options])
 
 
+def search_by_hand(named: str) -> str:
+    """Return the action if several candidates stay held; ``named`` stands for the target in a command."""
+    return (
+        "to find the faulty update, release one held update at a time with 'nanny-ops hold remove', "
+        f"and run 'nanny-ops patch {named}'"
+    )
+
+
 def guess(own: FailureHistory) -> str:
-    """Return the Cause value of a broken target; empty if the evidence or a clone sets a suspect apart."""
+    """Return the Cause value of a broken target; empty if the evidence or a bisection sets a suspect apart."""
     return held_text.cause((source[0] for source in own.guesses), "undecided") if own.is_guessing else ""
 
 

@@ -49,7 +49,11 @@ def find(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHold]:
 
 def _beside_packages(history: FailureHistory) -> set[Version]:
     """Return the suspects of a target that are applications or images, also those that a user has released."""
-    return {version for version in (*history.search.held, *history.released) if not is_for_package_manager(version[0])}
+    return {
+        version
+        for version in (*history.versions.held_suspects, *history.released)
+        if not is_for_package_manager(version[0])
+    }
 
 
 def _of_order(

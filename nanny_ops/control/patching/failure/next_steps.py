@@ -10,7 +10,6 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -20,8 +19,9 @@ from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
 from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.search import Proof
-from nanny_ops.protocol.text import phrases, printed_command
+from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
 
@@ -45,7 +45,7 @@ class Remainder:
 
 
 def corrected(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> TargetVerdict:
-    """Return a verdict without the node's suspect if tries have found the guilty version, or it is one of several."""
+    """Return a verdict without the node's suspect if the faulty version is confirmed, or it is one of several."""
     is_outdated = verdict.breakage and (_proven(tx, patch) or _guess(tx, patch))
     return without_suspect(verdict) if is_outdated else verdict
 
@@ -64,10 +64,10 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
     """Return what is known of the cause beyond the node's suspect, and what follows unless a later patch has run."""
     spec = patch.request_as(PatchSpec)
     if verdict.breakage is None and spec.follows and verdict.search is None:
-        return _of_try(tx, patch, spec)
-    if verdict.breakage is None or not failure_history.may_have_suspects(patch) or spec.clone_only:
+        return _of_sequel(tx, patch, spec)
+    if verdict.breakage is None or not failure_history.may_have_suspects(patch):
         return ResultRecord()
-    notes = [f"this patch was a test installation after {spec.follows}; earlier successful tests stay installed"]
+    notes = [f"this patch followed the failed patch {spec.follows}, without its suspects"]
     found = result_record.of(cause=_causes(tx, patch, verdict), note=notes if spec.follows else None)
     return result_record.merged(found.adding(note=overwritten(tx, patch)), _outlook(tx, patch))
 
@@ -86,18 +86,15 @@ def _causes(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     return [f"{held_text.describe(ranking.likeliest)} ({why})"]
 
 
-def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> ResultRecord:
-    """Return the failure that a try has followed, and its cause; a guest's last patch is often such a try."""
+def _of_sequel(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> ResultRecord:
+    """Return the failure that a patch without the suspects has followed, and its cause."""
     first = order_store.find(tx, spec.follows)
-    found = result_record.of(note=f"this patch was a test installation after the failed patch {spec.follows}")
+    found = result_record.of(note=f"this patch followed the failed patch {spec.follows}, without its suspects")
     if first is not None and (earlier := without_suspect(patch_verdict.of(first))).breakage:
         found = result_record.merged(found, earlier.breakage.record(is_restored=earlier.is_restored))
-    if spec.guilty:
-        broke_clone = first is not None and first.outcome == Outcome.REHEARSAL_FAILED
-        return found.adding(cause=held_text.cause(spec.guilty, "rehearsal" if broke_clone else "clone"))
     own = failure_history.of_target(tx, patch)
     tried = [(one.name, one.version) for one in failure_history.tried(tx, first)] if first else []
-    blamed = {*own.search.blamed, *own.proven_by_tries}
+    blamed = {*own.versions.blamed, *own.versions.confirmed}
     return found.adding(cause=held_text.causes({one: own.proof_of(one) for one in tried if one in blamed}))
 
 
@@ -106,20 +103,18 @@ def _outlook(tx: Tx, patch: StoredOrder) -> ResultRecord:
     own = failure_history.of_target(tx, patch)
     if own.order_id != patch.id:
         return ResultRecord()
-    found = result_record.of(held=held_versions.held(own, own.search.held))
+    found = result_record.of(held=held_versions.held(own, own.versions.held_suspects))
     if _has_only_stopped(patch, own):
         return result_record.merged(found, _after_stop(own, in_command(tx, patch), is_scheduled=goes_on(tx, patch)))
-    if own.damage and own.search.held:
+    if own.damage and own.versions.held_suspects:
         found = found.adding(note="a hold only prevents new installations, and does not remove an installed version")
-    if own.search.clones and own.search.clones.ended:
-        found = found.adding(note=f"the search on clones ended early: {phrases.value(own.search.clones.ended)}")
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
-    others = len(set(ranking.versions) - set(own.search.held))
-    terms = reading.terms_of(tx, patch)
-    has_try = terms is not None and terms.tries_on_guest and (others > 0 or own.search.has_next_try)
-    if not (has_try or goes_on(tx, patch)):
+    others = len(set(ranking.versions) - set(own.versions.held_suspects))
+    if own.versions.needs_admin and not (own.damage or own.is_hopeless):
+        return found.adding(action=held_versions.search_by_hand(in_command(tx, patch)))
+    if not goes_on(tx, patch):
         return result_record.merged(found, _by_hand(tx, patch, own, others))
-    return found.adding(planned=_of_schedule(own, others, "test installation" if has_try else "run"))
+    return found.adding(planned=_of_schedule(own, others))
 
 
 def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
@@ -128,7 +123,7 @@ def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
     if own.order_id != patch.id or not own.has_failed or _has_only_stopped(patch, own):
         return None
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
-    return _remainder(patch, own, len(set(ranking.versions) - set(own.search.held)))
+    return _remainder(patch, own, len(set(ranking.versions) - set(own.versions.held_suspects)))
 
 
 def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
@@ -138,8 +133,14 @@ def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
 
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work whose later runs go on by themselves after a failure."""
-    terms = reading.terms_of(tx, patch)
+    terms = _terms_of(tx, patch)
     return terms is not None and terms.is_unattended
+
+
+def _terms_of(tx: Tx, patch: StoredOrder) -> RolloutTerms | None:
+    """Return the terms of the rollout that has placed a patch, if one has."""
+    parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
+    return parent.request_as(RolloutTerms) if parent is not None and parent.kind == "rollout" else None
 
 
 def in_command(tx: Tx, patch: StoredOrder) -> str:
@@ -156,11 +157,11 @@ def _guess(tx: Tx, patch: StoredOrder) -> str:
 
 
 def _proven(tx: Tx, patch: StoredOrder) -> dict[Version, Proof]:
-    """Return the versions of a failed patch that are confirmed as faulty, on clones or on the target itself."""
+    """Return the versions of a failed patch that are confirmed as faulty."""
     own = failure_history.of_target(tx, patch)
-    proven = own.guilty or own.proven_by_tries
+    proven = own.versions.confirmed
     tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if proven else []
-    return {one: own.proof_of(one) for one in tried if one in own.guilty or one in own.proven_by_tries}
+    return {one: own.proof_of(one) for one in tried if one in proven}
 
 
 def overwritten(tx: Tx, patch: StoredOrder) -> list[str]:
@@ -181,7 +182,9 @@ def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:
 
 
 def _after_stop(own: FailureHistory, named: str, *, is_scheduled: bool) -> ResultRecord:
-    found = result_record.of(planned=f"the next run installs {_OTHERS}" if is_scheduled and own.search.held else None)
+    found = result_record.of(
+        planned=f"the next run installs {_OTHERS}" if is_scheduled and own.versions.held_suspects else None
+    )
     if not own.is_half_installed:
         return found
     return found.adding(
@@ -195,16 +198,14 @@ def repair_action(named: str) -> str:
     return f"fix the cause, then run 'nanny-ops patch {named} --repair' to finish the installation"
 
 
-def _of_schedule(own: FailureHistory, others: int, step: str) -> str:
+def _of_schedule(own: FailureHistory, others: int) -> str:
     if own.is_hopeless:
         return suspension(own)
     if own.damage:
         return "later runs skip this system until it is repaired"
-    if not own.search.held:
-        return f"the next {step} retries the updates"
-    if others:
-        return f"the next {step} installs {_OTHERS}"
-    return f"the next {step} continues the search" if own.search.has_next_try else ""
+    if not own.versions.held_suspects:
+        return "the next run retries the updates"
+    return f"the next run installs {_OTHERS}" if others else ""
 
 
 def suspension(own: FailureHistory) -> str:
@@ -214,7 +215,7 @@ def suspension(own: FailureHistory) -> str:
 
 
 def _remainder(patch: StoredOrder, own: FailureHistory, others: int) -> Remainder | None:
-    held = own.search.held
+    held = own.versions.held_suspects
     spec = patch.request_as(PatchSpec)
     # The command that is advised cannot select packages, and must not install more than the failed one would have.
     is_selective = bool(spec.only or spec.cves or spec.script_id)

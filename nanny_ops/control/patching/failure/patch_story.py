@@ -108,7 +108,10 @@ def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Stor
     if today.values("cause"):
         record = record.replacing(cause=None)
     if today.values("held"):
-        told, record = replace(told, held=held_versions.with_proofs(own, own.search.held)), record.replacing(held=None)
+        told, record = (
+            replace(told, held=held_versions.with_proofs(own, own.versions.held_suspects)),
+            record.replacing(held=None),
+        )
     return told.with_record(result_record.merged(record, today))
 
 
@@ -140,7 +143,7 @@ def _known_step(
     elif sequel(tx, patch, verdict):
         return ResultRecord(), verdict.without(*_SURVIVED)
     elif verdict.reason(*_SURVIVED) and verdict.breakage:
-        is_held = own.order_id == patch.id and bool(own.search.held)
+        is_held = own.order_id == patch.id and bool(own.versions.held_suspects)
         if is_held or own.placed_at > patch.created_at or next_steps.goes_on(tx, patch):
             return ResultRecord(), verdict.without(*_SURVIVED)
     elif verdict.reason(Outcome.PARTIAL) and incomplete.lacks_only_repair(_report_of(tx, patch)):

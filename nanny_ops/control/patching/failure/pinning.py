@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 
 import msgspec
 
@@ -20,8 +20,6 @@ from nanny_ops.protocol.patch_report import PIN_REMOVES, PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
 
 ONLY_OURS = "The hold applies only to nanny-ops: a manual or unattended upgrade can still install this version."
-#: The pins of a search end when no patch has continued it for so long. A weekly schedule stays within that time.
-SEARCH_IDLE = timedelta(days=8)
 
 
 @dataclass(frozen=True)
@@ -54,15 +52,11 @@ class Pins:
 
 
 def wanted(tx: Tx, team_id: str, place: TargetId, spec: PatchSpec) -> list[str]:
-    """Return the pins for a patch. The node leaves out those that are installed by its end, as after a good try."""
+    """Return the pins for a patch. The node leaves out those that are installed by its end."""
     suspects = Suspects.of_team(tx, team_id)
-    own = suspects.of(place)
     names = {hold.name for hold in spec.held_back} | suspects.pending_names(place)
-    # A hold for one run ends with this patch, so its pin would outlast it.
-    shared = [one for one in suspects.versions if one[0] in names and one not in suspects.held_once]
-    on_trial = {*own.search.blamed, *own.search.pool}.difference(own.held, own.allowed)
-    versions = {*suspects.on(place, [*own.held, *shared]), *on_trial}
-    return _as_pins(versions)
+    own = suspects.of(place).held
+    return _as_pins(one for one in _held_versions(suspects, place) if one in own or one[0] in names)
 
 
 def held(tx: Tx, team_id: str, place: TargetId) -> list[str]:
@@ -70,32 +64,8 @@ def held(tx: Tx, team_id: str, place: TargetId) -> list[str]:
     return _of_pinned_packages(tx, place, _held_versions(Suspects.of_team(tx, team_id), place))
 
 
-def bound_to_holds(tx: Tx, team_id: str, place: TargetId) -> list[str]:
-    """Return the versions whose pins end only with a hold, of the packages that have a pin on a target."""
-    return _of_pinned_packages(tx, place, _bound_to_holds(Suspects.of_team(tx, team_id), place))
-
-
-def lasting(tx: Tx, team_id: str, place: TargetId, now: datetime, *, with_search: bool) -> list[str]:
-    """Return the versions whose pins stay on a target: the held ones, and ``with_search`` those of an open search."""
-    suspects = Suspects.of_team(tx, team_id)
-    own, versions = suspects.of(place), _bound_to_holds(suspects, place)
-    # With the release of its last hold, the admin has accepted the updates of the failed patch.
-    is_waived = bool(own.released or own.allowed) and versions.isdisjoint(own.search.held)
-    if with_search and not is_waived and now - own.placed_at < SEARCH_IDLE:
-        versions |= {one for pool in own.search.pools for one in pool.versions}.difference(own.allowed, own.released)
-    return _of_pinned_packages(tx, place, versions)
-
-
-def _bound_to_holds(suspects: Suspects, place: TargetId) -> set[Version]:
-    """Return the held versions, and the suspects whose hold has moved to them without any evidence."""
-    own = suspects.of(place)
-    held_here = _held_versions(suspects, place)
-    if held_here.isdisjoint(own.search.held):
-        return held_here
-    return held_here | set(own.search.still_suspected).difference(own.allowed)
-
-
 def _held_versions(suspects: Suspects, place: TargetId) -> set[Version]:
+    # A hold for one run ends with the next patch, so its pin would outlast it.
     shared = [one for one in suspects.versions if one not in suspects.held_once]
     return set(suspects.on(place, [*suspects.of(place).held, *shared]))
 
@@ -137,7 +107,7 @@ def remember(tx: Tx, place: TargetId, spec: PatchSpec, report: PatchReport | Non
     before, pins = _of(status), Pins(sorted(report.pins or ()), holds=report.pinned_holds)
     if spec.pins_on_node is not None and (spec.pins or pins.seen) and not report.rolled_back:
         # The job itself pins what it has downgraded and what dpkg has refused.
-        own = set(_as_pins(failure_history.of(status).held)).intersection(pins.seen)
+        own = set(_as_pins(failure_history.at(tx, place).held)).intersection(pins.seen)
         names = {pin.split("=")[0] for pin in pins.seen}
         settled = {pin for pin in spec.pins_on_node if pin.split("=")[0] in names} | own
         pins = replace(pins, ordered=spec.pins if pins.holds else spec.pins or None, settled=sorted(settled))

@@ -54,7 +54,7 @@ def record_of(status: PatchStatus | None) -> DowngradeRecord:
 
 def of(tx: Tx, status: PatchStatus | None) -> list[RecentUpdate]:
     """Return the recent updates of a target, without those that a rollback has undone since they were listed."""
-    undone = set(failure_history.of(status).undone)
+    undone = set(failure_history.at(tx, TargetId(status.scope, status.target)).undone if status else ())
     for order_id in _listing_orders(status):
         if (listed := _listed_by(tx, order_id)) is not None:
             updates = restored({"recent_updates": listed}).recent_updates or ()

@@ -74,13 +74,13 @@ def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) ->
 def record_unread(tx: Tx, place: TargetId, reason: str) -> None:
     """Store why a target has not had a regression check that was due."""
     if (status := patch_status_store.find(tx, *place)) is not None:
-        failure_history.put(tx, status, replace(failure_history.of(status), unread=[reason]))
+        failure_history.put(tx, status, replace(failure_history.at(tx, place), unread=[reason]))
 
 
 def end_observation(tx: Tx, place: TargetId) -> None:
     """Drop the symptoms without a cause after the period; a target that stays stopped has no result that would."""
     status = patch_status_store.find(tx, *place)
-    if status is not None and (own := failure_history.of(status)).has_observations:
+    if status is not None and (own := failure_history.at(tx, place)).has_observations:
         firm = [one for one in own.regressions if one.is_regression]
         failure_history.put(tx, status, replace(own, regressions=firm, unread=[]))
 
@@ -195,7 +195,7 @@ def _is_of_damage(own: FailureHistory, known: KnownRegression) -> bool:
     if own.damage is not None:
         if known.announced_at:
             return False
-        has_same_suspect = not {*own.search.blamed, *own.search.guessed}.isdisjoint(known.likely)
+        has_same_suspect = not {*own.versions.blamed, *own.versions.guessed}.isdisjoint(known.likely)
         return has_same_suspect or symptom.subject in own.damage.lost or not known.is_regression
     last_at = parse_reported(symptom.last_at) or known.last_seen_at
     if known.is_of_damage:

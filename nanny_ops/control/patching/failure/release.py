@@ -33,11 +33,10 @@ def for_all(tx: Tx, team_id: str, versions: Sequence[Version], undone_on: Target
         own = before
         if undone_on is None:
             own = replace(own.releasing(versions), regressions=[one.releasing(versions) for one in own.regressions])
-        undone = [one for one in own.undone if place != undone_on or one not in versions]
-        here_only = [one for one in undone if one in versions or one in own.undone_here_only]
-        own = replace(own, undone=undone, undone_here_only=here_only)
         if place == undone_on:
-            own = replace(own, allowed=[*own.allowed, *(one for one in versions if one in own.suspects)])
+            own = replace(own, versions=own.versions.not_undone(versions))
+            own = replace(own, versions=own.versions.allowing([one for one in versions if one in own.suspects]))
+        own = replace(own, versions=own.versions.only_here(versions))
         changes.append(Change(place, before, own))
     return [change for change in changes if change.after != change.before]
 
@@ -45,7 +44,7 @@ def for_all(tx: Tx, team_id: str, versions: Sequence[Version], undone_on: Target
 def for_one(tx: Tx, place: TargetId, versions: Sequence[Version]) -> Change:
     """Plan that one target may install some suspects, which stay held for the others."""
     own = failure_history.at(tx, place)
-    return Change(place, own, replace(own, allowed=[*own.allowed, *versions]))
+    return Change(place, own, replace(own, versions=own.versions.allowing(versions)))
 
 
 def make(tx: Tx, team_id: str, changes: Iterable[Change]) -> None:
@@ -59,7 +58,7 @@ def take_back(tx: Tx, team_id: str, changes: Iterable[Change]) -> None:
     """Undo changes. Raises Conflict if a history has gone on since, as that knowledge would be lost."""
     for change in changes:
         status = patch_status_store.find(tx, *change.place)
-        is_as_left = failure_history.of(status) == change.after
+        is_as_left = failure_history.at(tx, change.place) == change.after
         if status is None or status.team_id != team_id or not is_as_left:
             raise Conflict(
                 "A target has changed since this release, as by a patch, another release or an undo. "

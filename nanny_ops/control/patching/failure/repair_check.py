@@ -17,7 +17,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import carried_baseline, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.failure_history import Failures
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.patching.spec import PatchSpec
@@ -29,7 +29,7 @@ from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
 
 
-def with_probes(tx: Tx, own: FailureHistory, spec: PatchSpec, agent: Agent | None) -> PatchSpec:
+def with_probes(tx: Tx, own: Failures, spec: PatchSpec, agent: Agent | None) -> PatchSpec:
     """Return a spec whose dry run looks for what was lost.
 
     A page or a crash loop has no probe. For these the node compares the target with its state before the harmful patch.
@@ -66,7 +66,7 @@ def record(tx: Tx, place: TargetId, check: StoredOrder, patch: StoredOrder, now:
     return True
 
 
-def pending_damage(own: FailureHistory) -> Damage | None:
+def pending_damage(own: Failures) -> Damage | None:
     """Return the damage that waits for a repair, so that a search can record it again after a passed test."""
     return own.damage
 
@@ -74,7 +74,7 @@ def pending_damage(own: FailureHistory) -> Damage | None:
 def reopen(tx: Tx, place: TargetId, damage: Damage) -> bool:
     """Record a damage again if a check has closed it, and return whether that was necessary."""
     status = patch_status_store.find(tx, *place)
-    if status is None or (own := failure_history.of(status)).damage is not None:
+    if status is None or (own := failure_history.at(tx, place)).damage is not None:
         return False
     failure_history.put(tx, status, replace(own, damage=damage))
     return True

@@ -48,15 +48,10 @@ def _limit_holds(tx: Tx, place: TargetId, downgraded: Sequence[RecentUpdate], re
     """End the holds of the restored updates, and keep those of the downgraded updates from other targets."""
     if (status := patch_status_store.find(tx, *place)) is None:
         return
-    own, gone = failure_history.of(status), set(recent_updates.versions_of(*restored))
-    here_only = {*own.undone_here_only, *recent_updates.versions_of(*downgraded)}
-    own = replace(
-        own,
-        undone=[one for one in own.undone if one not in gone],
-        downgraded=[one for one in own.downgraded if one not in gone],
-        undone_here_only=sorted(here_only - gone),
-    )
-    failure_history.put(tx, status, own)
+    own, gone = failure_history.at(tx, place), recent_updates.versions_of(*restored)
+    table = own.versions.only_here(recent_updates.versions_of(*downgraded)).not_undone(gone)
+    # The suspects of a broken target stay, since the steps of its search install them although they may be faulty.
+    failure_history.put(tx, status, replace(own, versions=table.clearing(gone) if own.was_downgraded else table))
 
 
 def release(tx: Tx, place: TargetId, updates: Sequence[RecentUpdate]) -> None:

@@ -12,7 +12,7 @@ from nanny_ops.protocol.text import local_times
 def while_running(story: Story | None, search: RunningSearch, own: FailureHistory, held: list[str]) -> Story:
     """Return a story without its causes and actions, which describe a trial state. ``held`` has the other holds."""
     story = story or Story()
-    temporary = held_text.describe(one for one in own.undone if one in search.versions)
+    temporary = held_text.describe(one for one in own.held if one in search.versions)
     headline = "search for the faulty update is running"
     action = f"to follow the search, run 'nanny-ops task watch {search.id}'"
     if search.needs_answer:

@@ -162,11 +162,6 @@ def of_regression(tx: Tx, team_id: str, place: TargetId, own: FailureHistory, fi
     return _with_offer(regression_story.of(own, first, named), downgrade_story.for_regression(tx, place, named, first))
 
 
-def search_by_hand(named: str) -> str:
-    """Return the action after a search that has found no cause; ``named`` stands for the target in a command."""
-    return f"find the faulty update, hold its package, and run 'nanny-ops patch {named}'"
-
-
 def _of_histories(tx: Tx, team_id: str, histories: Mapping[TargetId, FailureHistory]) -> dict[TargetId, TargetStory]:
     patches = {
         place: HarmfulPatch(own.damage.order_id, own.damage.known_verdict, own.damaged_at)
@@ -321,8 +316,8 @@ def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story |
         return story.replacing(WORDS["given_up"], status=next_steps.suspension(own), action=action)
     if own.is_half_installed:
         return story.adding(action=next_steps.repair_action(named))
-    if own.search.pool and own.search.has_given_up:
-        return story.adding(action=search_by_hand(named))
+    if own.versions.needs_admin:
+        return story.adding(action=held_versions.search_by_hand(named))
     return story.adding(planned=held_versions.OTHERS_CONTINUE if held else "the next patch retries the updates")
 
 
@@ -343,7 +338,7 @@ def _of_harm(own: FailureHistory, harm: Harm) -> Story:
     if story.is_restored:
         story = story.replacing(status=RESTORED)
     # The node's suspect has its reason, but a confirmed cause is better.
-    if not story.cause or harm.order_id != own.order_id or own.guilty or own.proven_by_tries:
+    if not story.cause or harm.order_id != own.order_id or own.versions.confirmed:
         story = story.replacing(cause=_causes(own))
     if harm.rollbacks:
         return story.replacing(search_result.ROLLED_BACK, data_loss=harm.discarded())
@@ -351,8 +346,8 @@ def _of_harm(own: FailureHistory, harm: Harm) -> Story:
 
 
 def _causes(own: FailureHistory) -> list[str]:
-    versions = (*own.search.blamed, *own.proven_by_tries, *own.search.pool)
+    versions = (*own.versions.blamed, *own.versions.confirmed, *own.versions.undecided)
     proofs = {one: own.proof_of(one) for one in versions}
     proofs.update((one, "guest") for one in held_versions.confirmed_by_downgrade(own) if one in own.undone)
-    unconfirmed = [one for one in own.undone if proofs.get(one) != "guest"]
+    unconfirmed = [one for one in own.undone if proofs.get(one) != "guest" and one not in own.versions.undecided]
     return [*held_text.causes(proofs), *held_versions.undone(unconfirmed, own.downgraded)]

@@ -8,7 +8,7 @@ A version that dpkg has refused without harm is not accused, and the others leav
 
 The cause of a regression is left even if some target runs it well, since that may not use what fails.
 
-Without proof, another target leaves a security fix or a guess for one run only. Proof is a rollback, a try or a
+Without proof, another target leaves a security fix or a guess for one run only. Proof is a rollback or a
 downgrade that has ended the symptom.
 """
 
@@ -23,9 +23,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching.failure import failure_history, held_versions
+from nanny_ops.control.patching.failure import failed_versions, failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
@@ -58,7 +57,7 @@ class Suspects:
             for version in history.suspects:
                 self.versions.setdefault(version, []).append(history)
         shared = {version for version, found in self.versions.items() if _counts_for_all(version, found)}
-        rare = {one for one in shared if sum(one in own.search.found for own in self.versions[one]) < WIDESPREAD}
+        rare = {one for one in shared if sum(one in own.versions.blamed for own in self.versions[one]) < WIDESPREAD}
         self._shared = shared - failure_history.proven(tx, team_id, rare) if rare else shared
         #: The suspects that all leave only for a regression.
         self.regressed: set[Version] = set()
@@ -101,11 +100,12 @@ class Suspects:
     def on(self, place: TargetId, versions: Iterable[Version]) -> list[Version]:
         """Return those of the versions that a target leaves."""
         own = self.of(place)
-        held = self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
+        # Only their installation can clear the unsuspected updates of its own failed patch.
+        held = self._shared - {one for one in own.versions.untested if one not in self._accused}
         held -= {version for version in self.regressed if own.regressions_by(version)}  # its admin decides
         held -= {version for version in self.unproven if version[0] in own.delayed}
-        held.update(own.held)
-        held.difference_update(own.allowed)
+        held.update(own.held, own.versions.in_state("accepted"))
+        held.difference_update(own.versions.in_state("allowed"))
         held -= {version for version in held & self._inseparable if self._may_be_fixed(place, version)}
         return [version for version in versions if version in held and not first_match(version[0], self._included)]
 
@@ -117,17 +117,17 @@ class Suspects:
         return held_versions.charge(version, broken, self.siblings(version), is_stored=is_stored) + limit
 
     def siblings(self, version: Version) -> list[Version]:
-        """Return the other suspects of the same source package and version; no try tells these apart."""
+        """Return the other suspects of the same source package and version; they are held together."""
         source = next((source for source in self._sources if version in source), ())
         return sorted(one for one in source if one != version)
 
     def holds_proven_cause(self, place: TargetId) -> bool:
-        """Return whether the search of a target has proven each of its suspects, and its next patch leaves them all."""
-        own = self.of(place)
-        if own.search.pool or own.refused_here or not own.search.blamed:
+        """Return whether a target has blamed a version for each of its failures, and its next patch skips them all."""
+        table = self.of(place).versions
+        if table.undecided or table.untested or table.refused or not table.blamed:
             return False
         held = {*self.packages(place), *self.applications(place), *self.images(place)}
-        return all(version in held and own.proof_of(version) != "suspected" for version in own.search.blamed)
+        return held.issuperset(table.blamed)
 
     def retry_at(self, place: TargetId, version: Version) -> datetime | None:
         """Return when a guest runs the updater of a held application again; None if it waits for a newer release."""
@@ -215,7 +215,7 @@ class Suspects:
         offered = (place for place, rows in self._pending.items() if any(row.name == name for row in rows))
         for place in chain(broken, offered):
             if place not in self._source_names:
-                self._source_names[place] = reading.source_names(self._tx, place)
+                self._source_names[place] = failed_versions.source_names(self._tx, place)
             if sources := self._source_names[place]:
                 return sources.get(bare_name(name)) or bare_name(name)
         return bare_name(name)
@@ -236,7 +236,7 @@ class Suspects:
         return (
             all(
                 version not in history.undone
-                and any(is_older("deb", old, offers.get(name, old)) for name, old in history.search.group_of(version))
+                and any(is_older("deb", old, offers.get(name, old)) for name, old in history.versions.group_of(version))
                 for history in self.versions[version]
             )
             and offers.get(version[0]) == version[1]
@@ -244,7 +244,11 @@ class Suspects:
 
     @cached_property
     def _inseparable(self) -> set[Version]:
-        return {one for history in self.histories.values() for group in history.search.inseparable for one in group}
+        return {row.key for history in self.histories.values() for row in history.versions.rows if row.group_name}
+
+    @cached_property
+    def _accused(self) -> set[Version]:
+        return self.regressed.union(*(history.accused for history in self.histories.values()))
 
     def _found_at(self, version: Version) -> datetime:
         return max(history.found_at(version) for history in self.versions[version])
@@ -259,7 +263,8 @@ class Suspects:
 
 
 def _counts_for_all(version: Version, histories: Collection[FailureHistory]) -> bool:
-    doubts = sum(version in one.search.pool for one in histories)
-    undos = sum(version in one.undone and version not in one.undone_here_only for one in histories)
-    refusals = sum(version in one.refused_here for one in histories)
+    rows = [one.versions.row(version) for one in histories]
+    doubts = sum(row.is_undecided for row in rows)
+    undos = sum(bool(row.undone_by) and not row.is_local for row in rows)
+    refusals = sum(row.is_blamed and row.evidence == "refused" for row in rows)
     return doubts > 1 or undos > 1 or refusals >= WIDESPREAD or any(version in one.accused for one in histories)

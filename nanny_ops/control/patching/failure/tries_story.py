@@ -109,12 +109,12 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> Resul
     if search.rollbacks:
         found = found.adding(action=intake_advice(named, tries.reports.values()))
     if search.stop != "done":
-        if history.search.has_given_up or history.is_hopeless:
-            return found.adding(action=story.search_by_hand(named))
+        if history.versions.needs_admin or history.is_hopeless:
+            return found.adding(action=held_versions.search_by_hand(named))
         return (
             found
             if condition.needs_repair_check(history)
-            else found.adding(planned="the next run continues the search")
+            else found.adding(planned="the next run installs the updates that are not held")
         )
     if tries.held and lacks_fixes:
         command = held_versions.release_command(tries.held)

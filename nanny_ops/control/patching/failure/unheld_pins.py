@@ -1,4 +1,4 @@
-"""Pins without a hold: those of an open search, those that another pin needs, and those that await their removal."""
+"""Pins without a hold: those that another pin needs, and those that await their removal."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -11,8 +11,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
-from nanny_ops.control.patching.failure import held_suspects, pinning
-from nanny_ops.control.patching.failure.search import reading
+from nanny_ops.control.patching.failure import failed_versions, held_suspects, pinning
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import package_store, pin_store
 from nanny_ops.control.support.name_list import join_names
@@ -72,7 +71,7 @@ def _of_team(tx: Tx, team_id: str) -> Iterator[UnheldPins]:
 
 def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
     pins = pinning.at(tx, target.place)
-    if (pins.settled or pins.holds) and not pins.outlast(pinning.bound_to_holds(tx, team_id, target.place)):
+    if (pins.settled or pins.holds) and not pins.outlast(pinning.held(tx, team_id, target.place)):
         return ENDS_WITH_OTHER_HOLD
     named = naming.of_target(tx, team_id, target.place, target.name)
     if target.agent is None or not capability.is_current(target.agent):
@@ -96,7 +95,7 @@ def _packages(tx: Tx, team_id: str) -> dict[TargetId, list[str]]:
         if names and held[place]:  # a hold pins its whole source
             # Most targets have the same pins, so the packages of few are read.
             if unknown := (names | held[place]) - sources.keys():
-                known = reading.source_names(tx, place)
+                known = failed_versions.source_names(tx, place)
                 sources |= {name: known.get(bare_name(name)) or bare_name(name) for name in unknown}
             held_sources = {sources[name] for name in held[place]}
             names = {name for name in names if sources[name] not in held_sources}

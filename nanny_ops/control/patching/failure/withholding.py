@@ -102,7 +102,7 @@ def _of_packages(suspects: Suspects, place: TargetId, spec: PatchSpec) -> list[H
     asked = {one for one in once.difference(own.held) if first_match(one[0], spec.only)}
     versions = [version for version in versions if version not in asked]
     if spec.repair and own.is_half_installed:  # the guest has that version already, and is to finish with it
-        versions = [version for version in versions if version not in own.search.held]
+        versions = [version for version in versions if version not in own.versions.held_suspects]
     return [_as_hold(version, suspects.charge(place, version, is_stored=True)) for version in versions]
 
 

@@ -1,13 +1,13 @@
-"""What failed patches have left on targets, kept in their patch status, and where versions are installed."""
+"""What failed patches have left on targets, in their patch status and as held versions; and where versions run."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Any
 
-from sqlalchemy import func, select
+from sqlalchemy import delete, func, insert, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
-from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.patch import held_versions, upkeep
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching.store.offered_store import CHUNK, Version
@@ -16,6 +16,7 @@ from nanny_ops.control.patching.store.offered_store import CHUNK, Version
 KEY = "setback"
 #: That of the ids of the patches that an admin has undone. They outlast the holds, and so the failure history.
 UNDONE_PATCHES = "undone_patches"
+_FIELDS = [column for column in held_versions.c if not column.primary_key]
 
 
 def of_team(tx: Tx, team_id: str) -> dict[TargetId, dict[str, Any]]:
@@ -23,6 +24,39 @@ def of_team(tx: Tx, team_id: str) -> dict[TargetId, dict[str, Any]]:
     has_one = upkeep.c.body[KEY]["order_id"].as_string().is_not(None)
     query = select(upkeep.c.scope, upkeep.c.target, upkeep.c.body[KEY]).where(upkeep.c.team_id == team_id, has_one)
     return {TargetId(scope, target): body for scope, target, body in tx.connection.execute(query)}
+
+
+def versions_at(tx: Tx, place: TargetId) -> list[dict[str, Any]]:
+    """Return the rows of a target's held and released versions, in their order."""
+    return tx.found(("held versions", *place), lambda: _versions_at(tx, place))
+
+
+def versions_of_team(tx: Tx, team_id: str, places: Collection[TargetId]) -> dict[TargetId, list[dict[str, Any]]]:
+    """Return the same for those targets of a team that have a failure history, with one query."""
+    found: dict[TargetId, list[dict[str, Any]]] = {place: [] for place in places}
+    is_same = (upkeep.c.scope == held_versions.c.scope) & (upkeep.c.target == held_versions.c.target)
+    query = select(*held_versions.c["scope", "target"], *_FIELDS).join(upkeep, is_same)
+    query = query.where(upkeep.c.team_id == team_id).order_by(held_versions.c.position)
+    for row in tx.connection.execute(query).mappings() if places else ():
+        if (place := TargetId(row["scope"], row["target"])) in found:
+            found[place].append({column.name: row[column.name] for column in _FIELDS})
+    tx.read_ahead({("held versions", *place): rows for place, rows in found.items()})
+    return found
+
+
+def put_versions(tx: Tx, place: TargetId, rows: Sequence[dict[str, Any]]) -> None:
+    """Replace the rows of a target."""
+    if list(rows) == _versions_at(tx, place):
+        return
+    own = {"scope": place.scope, "target": place.key}
+    tx.connection.execute(delete(held_versions).filter_by(**own))
+    if rows:
+        tx.connection.execute(insert(held_versions), [{**row, **own, "position": n} for n, row in enumerate(rows)])
+
+
+def _versions_at(tx: Tx, place: TargetId) -> list[dict[str, Any]]:
+    query = select(*_FIELDS).filter_by(scope=place.scope, target=place.key).order_by(held_versions.c.position)
+    return [dict(row) for row in tx.connection.execute(query).mappings()]
 
 
 def undone_patches(tx: Tx, teams: Collection[str]) -> dict[TargetId, list[str]]:

@@ -4,15 +4,17 @@ import json
 from datetime import datetime
 from typing import Any
 
-import msgspec
 import pytest
 from sqlalchemy import Text, cast, insert, select, text
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.legacy import order as legacy_order
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.store import failure_history_store
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.legacy.test_order import operation, record
 from tests.unit.control.migrations.site import upgrade_from
@@ -38,7 +40,8 @@ def migrated(database: Database, bodies: list[str]) -> list[str]:
 def histories(database: Database, stored: list[dict[str, Any]]) -> list[FailureHistory]:
     bodies = [json.loads(one) for one in migrated(database, [json.dumps({"setback": one, "a": 1}) for one in stored])]
     assert {body["a"] for body in bodies} == {1}
-    return [msgspec.convert(body["setback"], FailureHistory) for body in bodies]
+    places = [TargetId("c", f"lxc:{1000 + number}") for number in range(len(bodies))]
+    return database.read_now(lambda tx: [failure_history.at(tx, place) for place in places])
 
 
 def known(suspect: dict[str, Any], **fields: Any) -> dict[str, Any]:
@@ -49,8 +52,8 @@ def known(suspect: dict[str, Any], **fields: Any) -> dict[str, Any]:
 def test_a_search_holds_the_same_versions(database: Database) -> None:
     first, last = (OLD_SEARCH | {"withheld": count, "failures": failures} for count, failures in ((1, 1), (3, 4)))
     found = histories(database, [{"search": last, "before": {"search": first}}] * 201)  # more than are read at once
-    assert [(one.search.held, one.search.failures) for one in found] == [(VERSIONS, 4)] * 201
-    assert found[-1].before.search.held == VERSIONS[:3]
+    assert [one.held for one in found] == [VERSIONS] * 201
+    assert found[-1].before.held == VERSIONS[:3]
 
 
 def test_a_hold_stays_if_a_downgrade_has_confirmed_it(database: Database) -> None:
@@ -78,7 +81,7 @@ def test_a_hold_stays_if_the_error_quotes_a_crash_and_has_no_other_cause(databas
 
 
 def test_current_and_odd_rows_stay_as_they_are(database: Database) -> None:
-    current = {"search": {"pools": [], "found": VERSIONS}, "regressions": [known({"why": "named"}) | {"confirmed": []}]}
+    current = {"regressions": [known({"why": "named"}) | {"confirmed": []}]}
     odd = [None, 7, ["a"], {"search": None}, {"search": {"pool": 1}}, {"regressions": [{}, 1]}, {"before": "\0\ud800"}]
     bodies = [*(json.dumps({"setback": one}) for one in (current, *odd)), '"setback"']
     bodies += ['{"setback": {'] if database.sqlite else []  # PostgreSQL stores only valid JSON
@@ -88,7 +91,9 @@ def test_current_and_odd_rows_stay_as_they_are(database: Database) -> None:
 def test_an_odd_symptom_does_not_keep_the_rest_of_its_history_from_being_converted(database: Database) -> None:
     stored = {"name": "\0\ud800", "search": OLD_SEARCH, "regressions": [{"odd": 1}, known({"why": "named"})]}
     after = json.loads(migrated(database, [json.dumps({"setback": stored})])[0])["setback"]
-    assert (after["name"], after["search"]["found"]) == ("\0\ud800", [["a", "2"]])
+    assert after["name"] == "\0\ud800"
+    rows = database.read_now(lambda tx: failure_history_store.versions_at(tx, TargetId("c", "lxc:1000")))
+    assert [row["package"] for row in rows if row["evidence"] == "suspected"] == ["a", "b"]
     assert [one.get("named_earlier", one) for one in after["regressions"]] == [{"odd": 1}, [["app", "2"]]]
 
 
