@@ -123,8 +123,8 @@ class PatchRecord(PatchOptions):
     regression_check: RegressionOrder | None = None
     #: The rule of the rollout that reboots the target after this patch, and then verifies it.
     reboot: Literal["never", "if-required", "always"] = "never"
-    #: That rollout's ``max_rollbacks`` if it searches on the guest. The agent only gives it back after a restore.
-    search_rollbacks: int = 0
+    #: Whether that rollout has rolled the guest back already. The job may then downgrade, but never rolls back.
+    was_rolled_back: bool = False
     #: The storages that the guest serves. The job waits for backups to them, trusts none there, and does not roll back.
     served_storages: list[str] = field(default_factory=list)
     #: The exceptions from which packages were added to ``exclude``.

@@ -44,7 +44,6 @@ MAX_RINGS, MAX_TARGETS = 20, 10_000
 #: The values of ``PlannedTarget.lacks``. A script declares the last two under the same names.
 IMAGES, UPDATERS, RESTART_SERVICES, VERSIONS = "images", "updaters", "restart-services", "versions"
 MAX_RECHECK_MINUTES = 8 * 60
-MAX_ROLLBACKS = 20
 #: The usual patterns of the tags that make targets members of one service.
 SERVICE_TAGS = ("service-*",)
 
@@ -107,9 +106,6 @@ class RolloutTerms:
     after_failure: AfterFailure = "wait"
     #: Minutes after the last ring until the probe ``services`` looks at each changed target once more; 0 for never.
     recheck_minutes: Annotated[int, Ge(0), Le(MAX_RECHECK_MINUTES)] = 0
-    #: With ``continue`` and more than 1, the same run goes on after a rollback: it tries parts of the guest's updates
-    #: until only the guilty one is left, and rolls the guest back at most so often.
-    max_rollbacks: Annotated[int, Ge(1), Le(MAX_ROLLBACKS)] = 1
 
     @property
     def compares_services(self) -> bool:
@@ -131,16 +127,6 @@ class RolloutTerms:
         """Return whether no person decides what follows a failure, so that later runs go on by themselves."""
         return self.continues
 
-    @property
-    def tries_on_guest(self) -> bool:
-        """Return whether the run of a failure searches for its cause on the guest, where clones cannot."""
-        return self.continues and self.max_rollbacks > 1
-
-    @property
-    def search_rollbacks(self) -> int:
-        """Return the rollbacks that such a search may cost a guest in one run; 0 without one."""
-        return self.max_rollbacks if self.tries_on_guest else 0
-
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
         usual = asdict(PatchTerms(mode=self.policy.mode, optional_safeguards=self.policy.optional_safeguards))
@@ -152,8 +138,6 @@ class RolloutTerms:
             parts.append(f"tested versions (if gone {self.if_gone}, if untested {self.if_untested})")
         if self.continues:
             parts.append("continue after a failure")
-        if self.tries_on_guest:
-            parts.append(f"at most {self.max_rollbacks} rollbacks of a guest")
         if self.recheck_minutes:
             parts.append(f"recheck after {self.recheck_minutes} min")
         return [*parts, f"minimum age {self.min_age_hours} h"] if self.min_age_hours else parts

@@ -9,22 +9,15 @@ TryResult = Literal["passed", "failed", "repaired", "loss_stays", "inconclusive"
 #: Why a version is held: tries on the ``guest`` or on a ``clone`` have proven it guilty, it breaks a ``rehearsal``, its
 #: ``installation`` fails, the evidence has ``suspected`` it, or the search has left it ``undecided``.
 Proof = Literal["guest", "clone", "rehearsal", "installation", "suspected", "undecided"]
-#: The time of the failed tries of one guest in one run, after which no suspect is tried any more.
-MAX_DOWNTIME_MINUTES = 60
 #: Why the tries of a run have ended, with the sentence for each code.
 STOPS = {
     "done": "",
-    "window": "The search stopped because the maintenance window had no time left.",
-    "rollbacks": "The search stopped because another test installation could exceed the limit of rollbacks per run.",
-    "downtime": "The search stopped at the limit of downtime per run.",
-    "tries": "The search stopped at the limit of test installations per run.",
-    "intake": "The search stopped because the guest receives data that another rollback could discard.",
-    "other_snapshots": "The search stopped because the ZFS snapshots of another tool could block a rollback.",
-    "given_up": "The search was abandoned after too many rollbacks.",
-    "no_snapshot": "The search stopped because another test installation could not be rolled back.",
-    "no_clone": "Tests on clones did not find the cause, and the settings allow no test installation on the guest.",
-    "stopped": "The search stopped because the rollout was stopped.",
-    "obstacle": "The search stopped because no further test installation was possible.",
+    "postponed": "The remaining updates were postponed, because a failure might have needed a second rollback.",
+    "window": "No further patch followed, because the maintenance window had no time left.",
+    "tries": "No further patch followed, because the limit of patches per run was reached.",
+    "given_up": "No further patch followed, because too many patches have failed.",
+    "stopped": "No further patch followed, because the rollout was stopped.",
+    "obstacle": "No further patch was possible in this run.",
 }
 
 
@@ -81,7 +74,7 @@ class SearchRecord:
 
     @property
     def is_search(self) -> bool:
-        """Return whether they look for a harmful update, and do not merely repeat an incomplete patch."""
+        """Return whether they follow a harmful update, and do not merely repeat an incomplete patch."""
         others = [one for one in self.tries if not one.is_incomplete]
         if len(others) == 1 and self.tries[0].is_incomplete:
             return others[0].on_clone or others[0].result not in {"passed", "inconclusive"}
@@ -106,6 +99,11 @@ class SearchRecord:
     def rollbacks(self) -> int:
         """Return how often the guest was rolled back."""
         return sum(one.is_rolled_back for one in self.tries)
+
+    @property
+    def failures(self) -> int:
+        """Return how many of them have broken the guest or its clone."""
+        return sum(one.result in {"failed", "loss_stays"} for one in self.tries)
 
     @property
     def discarded_seconds(self) -> int | None:

@@ -119,7 +119,7 @@ def add_schedule(generated: Generated, site: Site) -> None:
     generated.call("create_schedule", body=body)
     (schedule,) = generated.call("list_schedules").items
     assert schedule.policy.protect == "prefer-snapshot"
-    for name in ("policy", "reboot", "rings", "versions", "after_failure", "max_rollbacks"):
+    for name in ("policy", "reboot", "rings", "versions", "after_failure"):
         assert schedule.to_dict()[name] == expected[name]
 
 

@@ -88,12 +88,6 @@ class Guest:
     discards: int | None = None
     #: The update of a package needs that of another one.
     needs: dict[str, str] = field(default_factory=dict)
-    #: What its clones lose by a bad version, and what they lack from the start; whether any can be made.
-    clone_loses: str = SERVICE
-    clone_lacks: str = "sync"
-    has_clones: bool = True
-    #: The versions that each try has installed on a clone.
-    tries: list[dict[str, int]] = field(default_factory=list)
     #: The data that it takes from outside, and the source package of those packages that share one.
     intake: list[Intake] = field(default_factory=list)
     sources: dict[str, str] = field(default_factory=dict)
@@ -116,10 +110,8 @@ class PackagedFleet(ScheduledFleet):
         self.guests = {name: Guest(dict.fromkeys(names, 1)) for name, names in packages.items()}
         self.newest = {name: 1 for names in packages.values() for name in names}
 
-    def schedule(self, *, searches: bool = False, **fields: Any) -> None:
-        """Add a careful schedule whose first night begins in an hour; unless it ``searches``, one try in each run."""
-        if not searches:
-            fields = {"max_rollbacks": 1} | fields
+    def schedule(self, **fields: Any) -> None:
+        """Add a careful schedule whose first night begins in an hour."""
         self.call(window_service.create, window_request(cron="0 3 * * sat", duration_seconds=4 * 3600))
         self.add(**careful.schedule(fields) | {"select": {}})
 
@@ -230,8 +222,6 @@ class PackagedFleet(ScheduledFleet):
         while kept := [name for name in due if not why[name] and why.get(guest.needs.get(name, ""))]:
             why |= dict.fromkeys(kept, "kept_back")
         new = {name: version for name, version in due.items() if not why[name]}
-        if spec.clone_only:
-            return _try(job, guest, new)
         stops = [version for version in new.items() if version in guest.stops_at and spec.mode == "apply"]
         new = {
             name: number for name, number in new.items() if (name, number) not in stops or guest.stops_at[name, number]
@@ -352,21 +342,6 @@ def _checked(guest: Guest, spec: PatchSpec, found: PatchReport) -> PatchReport:
 def _suspects(guest: Guest, new: dict[str, int], guilty: str) -> list[Suspect]:
     blamed = guest.scapegoat if guest.scapegoat in new else guilty
     return [Suspect(name=blamed, version=str(new[blamed]), why="unit")] if guest.names_suspects else []
-
-
-def _try(job: Job, guest: Guest, new: dict[str, int]) -> ResultMetadata:
-    """Return the result of a try, as ``machine.rehearsal.steps`` has it; without updates no clone is made."""
-    done = ResultMetadata(operation_id=job.order.id, success=True, outcome="nothing_to_do", claim="c")
-    if not guest.has_clones:
-        return replace(done, success=False, outcome="not_rehearsed", reason="It is privileged.")
-    if not new:
-        return replace(done, report=PatchReport(rehearsal=Rehearsal()))
-    guest.tries.append(new)
-    clone = Rehearsal(result="passed", versions=[f"{name}={new[name]}" for name in new], unproven=[guest.clone_lacks])
-    if not (bad := sorted(guest.broken_by & set(new.items()))) or not guest.clone_loses:
-        return replace(done, report=PatchReport(rehearsal=clone))
-    clone = replace(clone, result="broken", reason=f"{guest.clone_loses} has failed.", lost=[guest.clone_loses])
-    return replace(done, report=PatchReport(rehearsal=clone, suspects=_suspects(guest, new, bad[0][0])))
 
 
 def _interrupted(guest: Guest) -> Interrupted | None:

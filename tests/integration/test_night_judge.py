@@ -9,7 +9,7 @@ from nanny_ops.control.guests import identity
 from nanny_ops.control.guests.identity import Decision, Identity, Known
 from nanny_ops.control.patching import snapshot_retention
 from nanny_ops.control.reports import summary as report_summary
-from nanny_ops.control.rollouts.tries import bounds, snapshots
+from nanny_ops.control.rollouts.repeat import bounds, snapshots
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next
 from tests.fakes.night.acts import Verb

@@ -207,7 +207,7 @@ def scheduled_run_patches_one_guest_rolls_one_back_and_mails_a_report(site: Site
     """No other night of the tests begins by the real clock, or runs with the units and tokens of an installation."""
     soon = datetime.now(UTC) + timedelta(minutes=1)
     # Nothing names the guilty package here, so a search would take minutes; test_wordpress_nights.py has one.
-    shorter = ("--recheck=1m", "--max-rollbacks=1")
+    shorter = ("--recheck=1m",)
     site.inside("nanny-ops", "schedule", "change", "all-guests", f"--time={soon:%H:%M}", "--time-zone=UTC", *shorter)
     (report,) = until(
         lambda: reports_in(site.mailbox),

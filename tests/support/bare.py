@@ -18,7 +18,6 @@ BARE_RUN: dict[str, Any] = {
     "versions": "newest",
     "after_failure": "wait",
     "recheck_minutes": 0,
-    "max_rollbacks": 1,
 }
 
 

@@ -28,7 +28,7 @@ def schedule(given: Mapping[str, Any]) -> dict[str, Any]:
 def terms(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the terms of a run with a canary and :func:`policy`, which waits for a person after a failure."""
     rings = [{"name": "canary", "canary": True}, {"name": "rest", "max_failures": 1, "max_failure_percent": 20}]
-    usual = {"after_failure": "wait", "recheck_minutes": 0, "max_rollbacks": 1}
+    usual = {"after_failure": "wait", "recheck_minutes": 0}
     found = schedule({**usual, **given, "policy": policy(given.get("policy", {}))})
     return found | {"rings": given.get("rings", rings if found["rings"] else [])}
 

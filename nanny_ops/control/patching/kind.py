@@ -178,7 +178,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             client=spec.client,
             regression_check=spec.regression_check,
             reboot=spec.reboot,
-            search_rollbacks=spec.search_rollbacks,
+            was_rolled_back=spec.was_rolled_back,
             served_storages=spec.served_storages,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,

@@ -5,7 +5,6 @@ from dataclasses import fields, replace
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.patch_scripts.distribution import SERVED
 from nanny_ops.protocol.patch import PatchRecord
-from nanny_ops.protocol.rollout import MAX_ROLLBACKS
 
 #: A result is read by its spec, so every field that has reached the agent comes back.
 _SENT = {field.name for field in fields(PatchSpec)} & {field.name for field in fields(PatchRecord)}
@@ -14,7 +13,6 @@ _SENT = {field.name for field in fields(PatchSpec)} & {field.name for field in f
 def of(sent: PatchRecord) -> PatchSpec:
     """Return the spec as far as the record tells it."""
     spec = PatchSpec(**{name: getattr(sent, name) for name in _SENT})
-    spec = replace(spec, search_rollbacks=min(sent.search_rollbacks, MAX_ROLLBACKS))
     # A spec names only a script that its request has chosen. The name has to tell, since the script may be lost too.
     if sent.script_id.rpartition("-")[0] in SERVED:
         spec = replace(spec, script_id="")

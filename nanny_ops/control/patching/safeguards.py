@@ -60,7 +60,6 @@ class Run:
     versions: Versions = "tested"
     after_failure: AfterFailure = "continue"
     recheck_minutes: int = 15
-    max_rollbacks: int = 8
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,7 +84,7 @@ _NODE = Policy(
     replace_packages=False,
     portainer_stacks=False,
 )
-_UNSTAGED = Run(rings=(), versions="newest", after_failure="wait", recheck_minutes=0, max_rollbacks=1)
+_UNSTAGED = Run(rings=(), versions="newest", after_failure="wait", recheck_minutes=0)
 
 
 def defaults(*, installs: bool, work: Work = "guests", by_hand: bool = False) -> Defaults:
@@ -94,8 +93,8 @@ def defaults(*, installs: bool, work: Work = "guests", by_hand: bool = False) ->
     if not installs:  # a person's dry run lists the updates that the patch would install
         policy = replace(_NODE, probes=(), restart_services=False, replace_packages=by_hand)
         run = replace(_UNSTAGED, rings=(WHOLE,) if work == "guests" else ())
-    if by_hand:  # a person is waiting, and decides on a search whose every rollback would discard data
-        run = replace(run, recheck_minutes=0, max_rollbacks=1)
+    if by_hand:  # a person is waiting
+        run = replace(run, recheck_minutes=0)
     return Defaults(policy, run)
 
 

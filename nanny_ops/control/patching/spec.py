@@ -76,7 +76,7 @@ class PatchSpec(PatchOptions):
     client: ClientCheck | None = None
     regression_check: RegressionOrder | None = None
     reboot: Literal["never", "if-required", "always"] = "never"
-    search_rollbacks: int = 0
+    was_rolled_back: bool = False
     served_storages: list[str] = field(default_factory=list)
     #: Whether it is a later look of its rollout at a target that has passed.
     is_recheck: bool = False
@@ -89,6 +89,7 @@ class PatchSpec(PatchOptions):
     known_inventory: str = ""
     fixes: list[str] = field(default_factory=list)
     restart_also: list[str] = field(default_factory=list)
+    #: Only in stored orders: it has patched a clone, and says nothing about its guest.
     clone_only: bool = False
     limit: VersionLimit | None = None
     snapshot_limits: SnapshotLimits | None = None
@@ -108,9 +109,8 @@ class PatchSpec(PatchOptions):
     #: What its rollout has made the limit of.
     follows_canary: bool = False
     min_age_hours: int = 0
-    #: Of a try on the guest: the first patch of its run, and the versions that clones have proven guilty.
+    #: Of a further patch in one run: the first patch of its target.
     follows: str = ""
-    guilty: list[tuple[str, str]] = field(default_factory=list)
 
     @property
     def is_only_regression_check(self) -> bool:

@@ -20,7 +20,6 @@ from nanny_ops.control.rollouts.limits import Limit
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries.progress import is_on_clone
 from nanny_ops.protocol.rollout import PlannedTarget
 
 #: Stands for the updates of a target that no dry run has checked.
@@ -44,7 +43,7 @@ _kept: dict[tuple[str, str], list[_Demand]] = {}
 def of(run: Run, fleet: Availability) -> "Room":
     """Return the room that the running targets leave in the current ring."""
     room = WideningRoom(run, fleet) if run.ring.widen else Room(run.ring.concurrency)
-    running = [one for one in rollout_store.in_state(run.tx, run.progress, "running") if not is_on_clone(run, one)]
+    running = rollout_store.in_state(run.tx, run.progress, "running")
     watching = watched.among(run.tx, [one.order_id for one in running]) if run.request.compares_services else set()
     for target in running:
         room.take(target, is_watched=target.order_id in watching)

@@ -11,7 +11,6 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import (
     backup_check,
-    late_downgrade,
     lock,
     next_order,
     retry,
@@ -21,10 +20,10 @@ from nanny_ops.control.rollouts import (
     version_limit,
     window,
 )
+from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.target_end import Ending
-from nanny_ops.control.rollouts.tries import clones, progress
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -44,7 +43,7 @@ def apply(run: Run, target: Target, order: StoredOrder) -> None:
 
 def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
     match follows := step_end.follows(ended.end):
-        case Next.GO_ON | Next.CATCH_UP:  # ``tries`` takes a target back to its patch when its steps have ended
+        case Next.GO_ON | Next.CATCH_UP:  # ``repeat`` takes a target back to its patch when its steps have ended
             _go_on(run, target, order, ended)
         case Next.REPEAT:
             transition.wait(run, target, "")
@@ -69,15 +68,10 @@ def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -
 def _has_only_prepared(run: Run, target: Target, order: StoredOrder, ended: Ending) -> bool:
     """Go on from a dry run that has prepared the patch, and return True; False for any other order.
 
-    That is a try on a clone, or the check before the patch. A failure of theirs is none of the target, unless a
-    recheck finds that an earlier try has done harm.
+    Its failure is none of the target, unless a recheck finds that an earlier try has done harm.
     """
     if target.step != "patch" or ended.end in {StepEnd.CANCELLED, StepEnd.OUT_OF_TIME, StepEnd.NOT_FETCHED}:
         return False
-    if order.request_as(PatchSpec).clone_only:
-        transition.change(run, target, clones.after_try(run, target, order))
-        transition.wait(run, target, "")
-        return True
     if order.request_as(PatchSpec).is_recheck and (watch := verification.report_of(run, order.id).watch):
         if watch.result in {"broken", "degraded"}:
             transition.end_tries_by_recheck(run, target, order.id)
@@ -246,8 +240,6 @@ def _roll_back(run: Run, target: Target, order: StoredOrder, ended: Ending) -> N
         transition.go_to(run, target, found_broken, "probe", ended.reason)
     else:
         _fail(run, target, order, ended)
-        if target.step == "probe":  # a guest that has not come back from its reboot cannot install anything
-            late_downgrade.place(run, target, order)
 
 
 def _fail(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:

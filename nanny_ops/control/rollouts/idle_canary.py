@@ -159,8 +159,7 @@ def _replace_failed(run: Run, fleet: Availability) -> None:
 def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
     """Return whether a canary was rolled back for a version that is held back now, or that no other target wants."""
     verdict, versions = rollout_verdict.of(canary), failure_history.at(run.tx, canary.place).versions
-    undone = [Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED] if run.request.tries_on_guest else [Outcome.ROLLED_BACK]
-    if verdict.level != "failed" or not verdict.reason(*undone):
+    if verdict.level != "failed" or not verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED):
         return False
     if not versions.undecided:
         return bool(versions.blamed)

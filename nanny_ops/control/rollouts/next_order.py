@@ -21,11 +21,11 @@ from nanny_ops.control.rollouts import (
     version_limit,
 )
 from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts.repeat import bounds, catch_up, drafts, progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
-from nanny_ops.control.rollouts.tries import bounds, catch_up, drafts, progress
 from nanny_ops.protocol.logic.step_end import StepEnd
 
 
@@ -81,7 +81,7 @@ def _draft(run: Run, target: Target, machine: Candidate) -> StoredOrder:
 
 
 def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -> tuple[StoredOrder, TargetOrders]:
-    """Return the patch of a target, or the dry run or the try on a clone that comes first; and its orders then."""
+    """Return the patch of a target, or the dry run that comes first; and its orders then."""
     child = _draft(run, target, machine)
     if system_check.is_due(run, target, machine, child):
         return after_failure.as_check(child), replace(orders, check=child.id)
@@ -94,15 +94,13 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
         child, is_check = drafts.next_try(run, target, machine, child)
         if not is_check and (recheck := catch_up.recheck_before(run, target, machine)):
             child, is_check = recheck, True
-        elif not child.request_as(PatchSpec).clone_only:
+        else:
             child = _completed(run, target, machine, child)
     elif backup_check.applies(run, target, child) and not version_limit.was_checked(run, target):
         child = child.with_request(replace(child.request_as(PatchSpec), mode="dry-run", protect="none", held_back=[]))
         is_check = True
     else:
         child, is_check = version_limit.apply(run, target, machine, child)
-        if not is_check:
-            child = drafts.first_patch(run, target, child)
         child = _completed(run, target, machine, child)
     return child, replace(orders, check=child.id) if is_check else orders
 
@@ -133,8 +131,7 @@ def _completed(run: Run, target: Target, machine: Candidate, child: StoredOrder)
     child = version_limit.with_updaters(run, target, child, is_bound=_is_bound(run))
     if machine.guest is None or child.request_as(PatchSpec).served_storages:
         return child
-    spec = replace(child.request_as(PatchSpec), search_rollbacks=run.request.search_rollbacks)
-    return child.with_request(replace(spec, reboot=drafts.reboot_rule(run, target)))
+    return child.with_request(replace(child.request_as(PatchSpec), reboot=drafts.reboot_rule(run, target)))
 
 
 def _health_check(run: Run, target: Target, machine: Candidate) -> StoredOrder:

@@ -100,8 +100,7 @@ def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -
         return ""
     if counts["failed"] > bearable(ring):
         failed = f"{counts['failed']} of {counted(counts.total(), 'target')} failed"
-        more = f" {counted(ring.searched, 'other')} had failed before a search on clones." if ring.searched else ""
-        return f"{failed} in ring {ring.name}, whose error budget is {ring.error_budget}.{more}"
+        return f"{failed} in ring {ring.name}, whose error budget is {ring.error_budget}."
     proved_nothing = not (counts["succeeded"] or counts["pending"] or counts["running"])
     if proved_nothing and not is_last and counts.total() > ring.accepted_failed + ring.accepted_missed:
         return f"No target in ring {ring.name} was patched successfully."
@@ -116,7 +115,7 @@ def for_budget(counts: Counter[str], failures: Sequence[Target]) -> Counter[str]
 
 def bearable(ring: RingProgress) -> int:
     """Return how many failed targets a ring may have."""
-    return max(ring.error_budget - ring.searched + ring.excused, ring.accepted_failed)
+    return max(ring.error_budget + ring.excused, ring.accepted_failed)
 
 
 def matches(ring: Ring, target: Candidate) -> bool:

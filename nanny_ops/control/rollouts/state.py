@@ -11,7 +11,6 @@ from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import caveats
 from nanny_ops.control.patching.failure import left_broken
-from nanny_ops.control.patching.failure.search.pool import Version
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
@@ -34,15 +33,6 @@ class Origin:
     """What is stored with the request of a rollout: the one whose failed targets it tries again, if any."""
 
     retry_of: str = ""
-
-
-@dataclass(frozen=True)
-class OpenSearch:
-    """A target in the midst of its tries, with the versions of its failed patch that no other target runs."""
-
-    name: str
-    unproven: set[Version]
-    has_passed: bool
 
 
 def request_of(order: StoredOrder) -> RolloutRequest:
@@ -80,8 +70,8 @@ class Run:
     tested: dict[str, Tested] | None = field(default=None, init=False)
     #: Likewise what is held back after failures.
     suspects: Suspects | None = field(default=None, init=False)
-    #: And the searches of its ring.
-    searches: list[OpenSearch] | None = field(default=None, init=False)
+    #: And the names of the targets that have failed, and still get another try.
+    undecided: list[str] | None = field(default=None, init=False)
 
     @classmethod
     def load(cls, tx: Tx, order: StoredOrder, now: datetime) -> Self:

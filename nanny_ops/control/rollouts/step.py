@@ -18,7 +18,6 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import (
     concurrency,
     idle_canary,
-    late_downgrade,
     lock,
     next_order,
     recheck,
@@ -31,11 +30,11 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.repeat import snapshots
+from nanny_ops.control.rollouts.repeat.progress import is_open
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import snapshots
-from nanny_ops.control.rollouts.tries.progress import is_on_clone, is_open
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
@@ -111,8 +110,6 @@ def _advance_ring(run: Run) -> datetime | None:
     if idle_canary.replace_appliances(run, fleet) or idle_canary.replace_hindered(run, fleet):
         return run.now
     ready = _ready(run, fleet)
-    if late_downgrade.is_running(run):
-        return run.now + AGAIN
     if _halt_if_failed(run):
         return None
     counts = run.budget_counts()
@@ -255,8 +252,8 @@ def _start_in_turn(
     room = concurrency.of(run, fleet)
     first_wait = ""
     is_crowded = False
-    for target, is_try in _in_turn(run, fleet, room.in_order(ready)):
-        if not (is_try or room.admits(target)):
+    for target in _in_turn(fleet, room.in_order(ready)):
+        if not room.admits(target):
             is_crowded = True
             continue
         latest = current.end - next_order.needs(run, target)
@@ -269,8 +266,7 @@ def _start_in_turn(
             return run.now
         if target.state == "running":
             running += 1
-            if not is_try:
-                room.take(target)
+            room.take(target)
         elif target.state == "pending" and not first_wait:
             first_wait = f" {target.name} waits: {target.reason}"
     if not (running or first_wait or is_crowded) and any(target.state == "pending" for target in ready):
@@ -280,21 +276,19 @@ def _start_in_turn(
     return min(current.end, run.now + (AGAIN if first_wait else AGAIN_FOR_WINDOW))
 
 
-def _in_turn(run: Run, fleet: Availability, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
-    """Return targets in the order of starting, each with whether its next order is a try on a clone.
+def _in_turn(fleet: Availability, ready: Sequence[Target]) -> list[Target]:
+    """Return targets in the order of starting.
 
     Patched targets go first, so that no reboot waits for the rest of the ring. Those that were locked or incomplete
-    go last. A try comes after the patches, since a rehearsed one would have to wait for it. Servers come before
-    their clients, which the gate keeps waiting only while a server is at work.
+    go last. Servers come before their clients, which the gate keeps waiting only while a server is at work.
     """
 
-    def turn(entry: tuple[Target, bool]) -> tuple[bool, bool, bool, int]:
-        target, is_try = entry
+    def turn(target: Target) -> tuple[bool, bool, int]:
         is_repeated = target.search is not None and not target.search.is_search
         level = fleet.dependencies.level(target.place) if len(ready) > 1 else 0
-        return target.step == "patch", lock.is_waiting(target) or is_repeated, is_try, level
+        return target.step == "patch", lock.is_waiting(target) or is_repeated, level
 
-    return sorted(((target, is_on_clone(run, target)) for target in ready), key=turn)
+    return sorted(ready, key=turn)
 
 
 def _begin(run: Run) -> None:

@@ -30,11 +30,11 @@ from nanny_ops.control.rollouts import (
 )
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.clients import rounds as client_rounds
+from nanny_ops.control.rollouts.repeat import catch_up, others
 from nanny_ops.control.rollouts.state import Run
-from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store import rollout_store, wait_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.transition import GONE
-from nanny_ops.control.rollouts.tries import catch_up, clones, others
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -248,9 +248,20 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
         return Obstacle(Answer.LEAVE_OUT, reason)
     if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
         return Obstacle(Answer.WAIT_BRIEFLY, f"No agent is online on {machine.node}.")
-    reason = version_limit.wait_reason(run, target) or clones.wait_reason(run, target, machine)
-    reason = reason or others.wait_reason(run, target, machine) or catch_up.wait_reason(run, target)
+    reason = version_limit.wait_reason(run, target) or _rehearsal_reason(run, target, machine)
+    reason = reason or others.wait_reason(run, target) or catch_up.wait_reason(run, target)
     return Obstacle(Answer.WAIT, reason) if reason else None
+
+
+def _rehearsal_reason(run: Run, target: Target, machine: Candidate) -> str:
+    """Return why a rehearsed patch waits for its node; empty if it does not.
+
+    A node runs one rehearsal at a time. An order that waits there has begun, so the end of the window cannot stop it.
+    """
+    is_rehearsed = target.step == "patch" and run.request.policy.rehearse and run.request.policy.mode == "apply"
+    if is_rehearsed and machine.agent is not None and wait_store.has_rehearsal(run.tx, machine.agent.id):
+        return f"Another rehearsal is in progress on {machine.node}."
+    return ""
 
 
 def _backup_reason(run: Run, target: Target) -> str:

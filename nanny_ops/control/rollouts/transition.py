@@ -17,9 +17,9 @@ from datetime import datetime
 
 from nanny_ops.control.rollouts import lock, target_end, verification
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.repeat import advance, bounds, progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import advance, bounds, clones, progress
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import TargetState, TargetStep
 
@@ -30,7 +30,7 @@ _OPEN = frozenset({"pending", "running"})
 def change(run: Run, target: Target, changed: Target) -> None:
     """Give a target the values of its ``changed`` copy, and write it if any differs."""
     if changed.state in {"failed", "missed", "skipped"} and progress.is_between_rounds(run, target):
-        _after_obstacle(run, target, changed.reason)
+        _end_tries(run, target, "obstacle", changed.reason)
         return
     was_open = target.state in _OPEN
     _write(run, target, changed)
@@ -46,7 +46,7 @@ def _write(run: Run, target: Target, changed: Target) -> None:
     if changed == target:
         return
     if target.orders.rounds or changed.orders.rounds:
-        run.searches = None
+        run.undecided = None
     vars(target).update(vars(changed))
     rollout_verdict.save(run.tx, run.request, target, run.progress.rings[target.ring].accept)
 
@@ -109,7 +109,7 @@ def fail(run: Run, target: Target, outcome: str | None, reason: str) -> None:
 
 
 def end_tries_if_due(run: Run, target: Target) -> None:
-    """End a target between two tries that gets no further one; later runs go on with what is left of its search."""
+    """End a target between two tries that gets no further one."""
     if progress.is_between_rounds(run, target) and (stop := bounds.stop(run, target)):
         _end_tries(run, target, stop, "")
 
@@ -119,15 +119,6 @@ def end_tries_by_recheck(run: Run, target: Target, recheck_id: str) -> None:
     ended = advance.close(run, target, "obstacle", "")
     _write(run, target, replace(ended, orders=replace(ended.orders, recheck=recheck_id)))
     advance.after_end(run, target)
-
-
-def _after_obstacle(run: Run, target: Target, reason: str) -> None:
-    """Go on after a try that could not begin: on the guest if it was one on a clone, and else not in this run."""
-    if progress.is_on_clone(run, target) and target.state == "pending" and run.request.tries_on_guest:
-        clones.end(run, target, reason or "A task did not start.")
-        end_tries_if_due(run, target)
-    else:
-        _end_tries(run, target, "obstacle", reason)
 
 
 def _end_tries(run: Run, target: Target, stop: str, detail: str) -> None:

@@ -93,6 +93,8 @@ def may_roll_back(run: Run, target: Target) -> bool:
 
     A guest that has passed its checks is never rolled back, as after the bake time: it has served since.
     """
+    if target.search is not None and target.search.rollbacks:
+        return False
     if run.ring.baked or Way.ROLLBACK not in way_back.after(run.request.policy, report_of(run, target.orders.patch)):
         return False
     broke_clients = report_of(run, target.orders.patch).end == StepEnd.BROKE_CLIENTS

@@ -139,10 +139,9 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
         return
     left = [replace(item, name=bare_name(item.name)) for item in restored(report).left if item.version]
     held = {item.name for item in left if item.why not in LEFT_BY_ALL}
-    if run.request.tries_on_guest and not target.ring:
-        # One of these is guilty, and no hold keeps it from the others. So the old versions count as the tested ones.
-        pool = failure_history.at(run.tx, target.place).versions.undecided
-        held -= {bare_name(name) for name, _ in pool}
+    if not target.ring:
+        # One of these is faulty, and a hold may not keep it from the others. So the old versions count as tested.
+        held -= _undone(run, target)
     changes, limit = patch_store.changes_of(run.tx, child.id), child.request_as(PatchSpec).limit or VersionLimit()
     own = {item.name for item in left if item.why == "pinned"} | (set(limit.untested) - held)
     proof = Proof(
@@ -161,6 +160,13 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
         earlier = rollout_tested.combine(run.tx, tested_store.of_succeeded(run.tx, run.order.id))
         proof = rollout_tested.narrowed(run.tx, proof, earlier.get(proof.platform), run.now)
     tested_store.put(run.tx, target, proof)
+
+
+def _undone(run: Run, target: Target) -> set[str]:
+    """Return the packages of a target's tries that have failed."""
+    tries = target.search.tries if target.search else []
+    patches = order_store.get_many(run.tx, [one.order_id for one in tries if one.result == "failed"]).values()
+    return {bare_name(one.name) for patch in patches for one in failure_history.tried(run.tx, patch)}
 
 
 def _follows_canary(run: Run) -> bool:

@@ -37,7 +37,6 @@ _WORDS = {
     "versions": "tested versions",
     "after_failure": "continuing after a failure",
     "recheck_minutes": "a second health check before the report",
-    "max_rollbacks": "the search for a faulty update in the same run",
 }
 
 

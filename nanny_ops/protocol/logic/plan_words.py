@@ -399,13 +399,11 @@ def _after_failure(plan: RolloutPlan) -> Iterator[str]:
     yield from _cautions(_targets(plan))
     yield from _doubts(_targets(plan))
     yield from _held_back(_targets(plan))
-    if plan.request.tries_on_guest:
+    if plan.request.continues:
         yield (
-            "After a rollback, the same run searches for the faulty update and installs the others. This takes at most "
-            f"{counted(plan.request.max_rollbacks, 'rollback')} per guest; each rollback discards recent changes."
+            "After a failure, the same run looks for the faulty update and installs the others. It rolls a guest back "
+            "only as the last resort, and at most once."
         )
-    elif plan.request.continues:
-        yield "After a failure, the next run continues; it skips suspected updates and guests that need attention."
 
 
 def _by_reason(label: str, reasons: Iterable[tuple[str, str]]) -> Iterator[str]:

@@ -53,7 +53,7 @@ _WORDED = frozenset(
     | {"reboot", "rings", "versions", "min_age_hours", "after_failure", "recheck_minutes", "approvers"}
     | {"mode", "only", "security_only", "cves", "update_images", "run_updaters", "protect", "rollback", "probes"}
     | {"restart_services", "restart_except", "snapshot_keep", "snapshot_max_age_hours", "hooks", "backup_storage"}
-    | {"max_rollbacks", *(name for name, option in DECLARED.items() if option.words)}
+    | {name for name, option in DECLARED.items() if option.words}
 )
 
 
@@ -223,13 +223,7 @@ def _course(schedule: ScheduleRequest) -> dict[str, str]:
         found["versions"] = "those tested on the first guests"
     if schedule.min_age_hours:
         found["minimum age"] = duration.describe(schedule.min_age_hours * 3600)
-    failure = (
-        "the next run continues without the suspected updates" if schedule.continues else "a halted run waits for you"
-    )
-    if schedule.tries_on_guest:
-        failure = (
-            f"the same run installs the rest, with at most {counted(schedule.max_rollbacks, 'rollback')} of a guest"
-        )
+    failure = "the run continues without the suspected updates" if schedule.continues else "a halted run waits for you"
     failure += _flags(schedule.policy, "after a failure")
     found["after a failure"] = failure
     if schedule.recheck_minutes:

@@ -20,7 +20,7 @@ from nanny_ops.cli.operator.support.target import vmids_of
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.patch_order import DECLARED, Conffiles, Protect, Rollback, UntestedRule
-from nanny_ops.protocol.rollout import MAX_RECHECK_MINUTES, MAX_ROLLBACKS, AfterFailure, RebootRule, Versions
+from nanny_ops.protocol.rollout import MAX_RECHECK_MINUTES, AfterFailure, RebootRule, Versions
 
 #: The headings in the help.
 TARGETS, UPGRADE, SAFETY, ROLLOUT = "Targets", "Upgrade", "Safety", "Rollout"
@@ -208,15 +208,6 @@ class RunOptions(PolicyOptions):
         Text,
         choice(
             get_args(AfterFailure), "What later runs do after a failure (continue by default)", rich_help_panel=ROLLOUT
-        ),
-    ] = None
-    max_rollbacks: Annotated[
-        Number,
-        _option(
-            "Maximum rollbacks of a guest in the search for a faulty update (8 by default; 1 for 'patch GUEST').",
-            ROLLOUT,
-            min=1,
-            max=MAX_ROLLBACKS,
         ),
     ] = None
     recheck: Annotated[

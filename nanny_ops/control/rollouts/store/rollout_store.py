@@ -41,8 +41,6 @@ class RingProgress(msgspec.Struct, kw_only=True):
     accepted_missed: int
     #: Of a single canary whose failure is accepted in advance, until it is known whether another may take its place.
     has_spare: bool = False
-    #: Targets that have had tries on clones alone; their failures have used up as much of the error budget.
-    searched: int = 0
     #: Failed targets that cost no budget: they work again, and the cause is held or was their own updater.
     excused: int = 0
     widen: bool = False

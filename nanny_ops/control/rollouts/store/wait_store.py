@@ -16,7 +16,8 @@ _AGENT = bindparam("agent", type_=Text)
 _LOCKED = select(*guests.c["vmid", "name", "node", "lock"]).where(
     guests.c.scope == _SCOPE, guests.c.gone_at.is_(None), guests.c.lock != ""
 )
-_REHEARSED = select(operations.c.request["clone_only"].as_boolean(), operations.c.request["mode"].as_string()).where(
+_REHEARSED = select(operations.c.id).where(
+    operations.c.request["mode"].as_string() == "apply",
     operations.c.agent_id == bindparam("agent"),
     operations.c.status.in_(OPEN),
     operations.c.request["rehearse"].as_boolean(),
@@ -46,10 +47,9 @@ def locked_guests(tx: Tx, scope: str) -> list[LockedGuest]:
     return list(starmap(LockedGuest, tx.connection.execute(_LOCKED, {"scope": scope}).all()))
 
 
-def has_rehearsal(tx: Tx, agent_id: str, *, only_tries: bool) -> bool:
-    """Return whether an agent has an open try on a clone or, without ``only_tries``, an open rehearsed patch."""
-    rows = tx.connection.execute(_REHEARSED, {"agent": agent_id}).all()
-    return any(is_try or (mode == "apply" and not only_tries) for is_try, mode in rows)
+def has_rehearsal(tx: Tx, agent_id: str) -> bool:
+    """Return whether an agent has an open patch with a rehearsal."""
+    return tx.connection.execute(_REHEARSED, {"agent": agent_id}).first() is not None
 
 
 def rollouts_waiting_near(tx: Tx, team_id: str, agent_id: str) -> list[str]:

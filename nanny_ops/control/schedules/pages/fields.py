@@ -46,7 +46,6 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     values = {field.name: old[field.name] for field in fields(ScheduleRequest) if field.name != "window"}
     values |= {name: text(sent, name, str(old[name])) for name in ("name", "team_id", "reboot", "approvers")}
     values |= {name: text(sent, name, str(old[name])) for name in ("versions", "min_age_hours", "after_failure")}
-    values["max_rollbacks"] = text(sent, "max_rollbacks", str(base.max_rollbacks))
     of_tested = ("if_gone", "if_untested")
     values |= {name: text(sent, name, old[name]) for name in of_tested}
     if values["versions"] != "tested":

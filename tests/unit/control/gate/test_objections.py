@@ -17,8 +17,7 @@ from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.gate.rules import Rule
 from nanny_ops.control.gate.store import REPAIR
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
+from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES, FailureHistory
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.fakes.simulated_fleet import TEAM

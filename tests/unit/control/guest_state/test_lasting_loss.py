@@ -22,7 +22,7 @@ def test_its_rollout_shows_it_as_broken(console: TestClient, now: datetime, monk
     sim = KeepsItsLoss(database, now, {"shop": ALL})
     sim.publish(*ALL)
     sim.guests["shop"].broken_by = {("shop", 2)}
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.run(6 * HOUR)
     key = sim.runs()[-1].rollout_id
     assert sim.targets(key)["shop"].state == "succeeded"

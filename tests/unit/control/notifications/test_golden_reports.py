@@ -90,7 +90,7 @@ def test_run_that_leaves_a_guest_broken_names_the_repair(site: Site) -> None:
 
 
 def test_halted_run_names_the_commands_that_resume_and_abort_it(site: Site) -> None:
-    fleet = make(site, "shop1", after_failure="wait", searches=False, rings=[{"names": ["shop1"]}])
+    fleet = make(site, "shop1", after_failure="wait", rings=[{"names": ["shop1"]}])
     *_, report = night(site, fleet)
     golden_message.compare_mail("run-halted", report)
     key = fleet.runs("weekly")[0].rollout_id

@@ -74,7 +74,7 @@ def make(site: Site, guilty: str = "shop", kind: type = Fleet, rollbacks: int = 
     fleet = kind(site.database, site.now, {"shop": traits.pop("packages", ALL)} | others)
     fleet.publish(*ALL)
     vars(fleet.guests["shop"]).update(traits, broken_by={(name, 2) for name in guilty.split()})
-    fleet.schedule(searches=True, max_rollbacks=rollbacks)
+    fleet.schedule(max_rollbacks=rollbacks)
     return fleet
 
 
@@ -220,7 +220,7 @@ def test_later_reports_repeat_a_loss_while_it_lasts(site: Site, kind: type, guil
     fleet = kind(site.database, site.now, {"shop": ALL})
     fleet.publish(*ALL)
     fleet.guests["shop"].broken_by = {(guilty, 2)}
-    fleet.schedule(searches=True, recheck_minutes=15)
+    fleet.schedule(recheck_minutes=15)
     night(site, fleet)
     for _week in range(2):
         fleet.run(7 * DAY)

@@ -95,7 +95,7 @@ def test_pins_of_an_open_search_stay_until_no_patch_has_continued_it_for_eight_d
 
 
 def test_hold_remove_removes_the_pin_and_says_so(sim: PackagedFleet) -> None:
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.run(6 * 3600)
     sim.run(0)
     assert "being removed from shop" in sim.call(hold_list.release, sim.suspects()["cart"].id).hint
@@ -317,7 +317,7 @@ def test_a_patch_without_updates_is_due_if_the_pins_would_cause_a_removal(
 
 def test_the_pin_of_a_security_update_that_is_confirmed_as_faulty_adds_no_item(sim: PackagedFleet) -> None:
     sim.guests["shop"].broken_by = {("libssl", 2)}
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.run(6 * 3600)
     assert "Security updates pinned" not in sim.morning_report()
     assert pins_after_sweep(sim) == ["libssl=2"]

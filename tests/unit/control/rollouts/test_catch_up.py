@@ -8,9 +8,9 @@ import pytest
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.rollouts import verification, window
+from nanny_ops.control.rollouts.repeat import catch_up
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import catch_up
 from tests.unit.control.rollouts.stored_run import Orders, target
 
 pytestmark = pytest.mark.safeguard

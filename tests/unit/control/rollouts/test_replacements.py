@@ -55,7 +55,7 @@ def test_a_newer_version_of_one_inseparable_suspect_frees_the_others(database: D
     fleet = PackagedFleet(database, now, {"tv": ["server", "web"]})
     fleet.guests["tv"].needs = {"server": "web", "web": "server"}
     fleet.publish("web")
-    fleet.schedule(searches=True)
+    fleet.schedule()
     for _ in range(2):  # the first fix is none
         fleet.publish("server", breaks=("tv",))
         fleet.night()

@@ -9,8 +9,8 @@ import pytest
 
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
+from nanny_ops.control.rollouts.repeat import snapshots
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.rollouts.tries import snapshots
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.unit.control.rollouts.stored_run import Orders, target
 

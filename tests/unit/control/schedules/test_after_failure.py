@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching.failure import hold_proposal
-from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
+from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.schedules import hold_list, schedule_service
 from nanny_ops.control.schedules import preview as schedule_preview

@@ -13,7 +13,7 @@ def test_a_downgraded_version_is_told_and_held_until_a_newer_one_comes(database:
     fleet.guests["shop"].has_snapshots, fleet.guests["shop"].has_saved_packages = False, True
     fleet.publish("vim", "shop")
     fleet.publish("libssl", breaks=("shop",))
-    fleet.schedule(searches=True)
+    fleet.schedule()
     report = " ".join(fleet.night().split())
     told = next(one for one in database.read_now(lambda tx: story.of_team(tx, TEAM)).values() if one.name == "shop")
     assert "libssl 1 is installed again, and version 2 is held" in report

@@ -36,7 +36,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
     made.publish(*PACKAGES)
     shop = made.guests["shop"]
     shop.broken_by, shop.sources, shop.pinned = {("libweb", 2), ("cart", 2)}, {"libweb-common": "libweb"}, {"libms"}
-    made.schedule(searches=True)
+    made.schedule()
     made.check()
     made.run(6 * 3600)
 

@@ -11,6 +11,8 @@ from typing import Any
 import httpx
 import pytest
 from fastapi.testclient import TestClient
+from nanny_ops.control.patching.failure.search.pool import Pool
+from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Search
 from sqlalchemy import delete
 from typer.testing import CliRunner, Result
 
@@ -25,8 +27,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.search.pool import Pool
-from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import schedule_service
@@ -98,7 +98,7 @@ def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
     sim: PackagedFleet, fleet: TestClient, console: TestClient, takes_mail: bool
 ) -> None:
     sim.guests["shop"].intake = [Intake(kind="mail")] if takes_mail else []
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.check()
     sim.run(6 * 3600)
     first = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries[0].order_id
@@ -407,7 +407,7 @@ def test_lists_tell_a_partial_run_in_the_words_of_its_report(sim: PackagedFleet,
 
 
 def test_a_proven_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: PackagedFleet, cli: Cli) -> None:
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.check()
     sim.run(6 * 3600)
     sim.run(0)

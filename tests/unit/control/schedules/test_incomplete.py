@@ -118,7 +118,7 @@ def test_loss_during_a_pause_is_not_excused_by_a_repetition(database: Database, 
 def test_check_before_a_patch_leaves_older_damage_to_the_report(database: Database, now: datetime) -> None:
     fleet = Fleet(database, now, "wiki")
     fleet.guests["wiki"].half_configured = "old"
-    fleet.schedule(searches=True, reboot="never")
+    fleet.schedule(reboot="never")
     fleet.run(2 * 3600)
     check = next(job.order for job in fleet.jobs if job.machine.name == "wiki")
     assert check.spec.mode == "dry-run"
@@ -230,7 +230,7 @@ def test_version_that_dpkg_refuses_is_called_neither_installed_nor_harmful(datab
 
     fleet = Untested(database, now)
     fleet.guests["shop"].stops_at["app", 2] = False
-    fleet.schedule(searches=True)
+    fleet.schedule()
     assert "no canary tested: libc6" in fleet.night()
     assert "app 2 (confirmed: the installation failed)" in fleet.night()
     assert fleet.suspects()["app"].charge == "failed to install on shop"

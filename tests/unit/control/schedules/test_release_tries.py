@@ -111,7 +111,7 @@ def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
     guest = fleet.guests["shop"]
     fleet.has_versions, guest.names_suspects, guest.broken_by = has_versions, is_named, {(guilty, 2)}
     fleet.publish(*guest.has)
-    fleet.schedule(searches=True, policy={"run_updaters": True, "update_images": True})
+    fleet.schedule(policy={"run_updaters": True, "update_images": True})
     report = fleet.night()
     search = fleet.targets(fleet.runs()[0].rollout_id)["shop"].verdict.search
     assert (fleet.pending(), [one.name for one in search.held]) == ({"shop": [guilty]}, [guilty])

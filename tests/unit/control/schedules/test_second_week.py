@@ -224,7 +224,7 @@ def terminal(lab: Homelab, order_command: object, monkeypatch: pytest.MonkeyPatc
 
 
 def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
-    said("schedule add week sat 03:00 --max-rollbacks 1")
+    said("schedule add week sat 03:00")
     lab.sleep_through(FIRST_NIGHT)
     assert '"week": 1 guest rolled back; 5 guests updated' in said("report")
     lab.publish_fix()
@@ -271,7 +271,7 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
 
 
 def test_an_idle_canary_does_not_deny_the_updates_of_a_guest_in_doubt(lab: Homelab, terminal: Terminal) -> None:
-    said("schedule add week sat 03:00 --max-rollbacks 1")
+    said("schedule add week sat 03:00")
     lab.sleep_through(FIRST_NIGHT)
     preview = said("schedule preview week")
     assert canary.NO_FIT in preview
@@ -289,9 +289,7 @@ def test_the_end_of_an_exclusion_is_shown(lab: Homelab, terminal: Terminal) -> N
 
 def test_the_second_week_in_the_console(lab: Homelab, console: TestClient) -> None:
     browser = Browser(console)
-    preview = browser.press(
-        "/console/new-schedule", "Preview", name="week", days=["sat"], start="03:00", max_rollbacks="1"
-    )
+    preview = browser.press("/console/new-schedule", "Preview", name="week", days=["sat"], start="03:00")
     browser.schedule = press(console, preview, "Add schedule").url.path
     lab.sleep_through(FIRST_NIGHT)
     assert '"week": 1 guest rolled back; 5 guests updated' in browser.report()

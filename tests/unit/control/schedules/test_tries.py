@@ -44,7 +44,7 @@ def make(database: Database, now: datetime) -> Make:
 
 def night(fleet: PackagedFleet, **fields: Any) -> RolloutTarget:
     """Play the first night, and return the guest shop in the morning."""
-    fleet.schedule(searches=True, **fields)
+    fleet.schedule(**fields)
     fleet.check()
     fleet.run(6 * HOUR)
     return fleet.targets(fleet.runs()[-1].rollout_id)["shop"]

@@ -204,9 +204,7 @@ def test_the_report_names_a_guilty_application_once(
     monkeypatch.setattr(simulated_fleet, "_patch_result", with_a_package)
     site.bad = "1.1"
     check(site)
-    key = site.sim.start(
-        policy=UPDATERS, select={"names": ["shop"]}, all=False, after_failure="continue", max_rollbacks=8
-    )
+    key = site.sim.start(policy=UPDATERS, select={"names": ["shop"]}, all=False, after_failure="continue")
     site.sim.run(600)
     said = words(f"nanny-ops report {key}")
     assert "Cause: the application notes 1.1 (confirmed)" in said

@@ -86,12 +86,12 @@ def test_guests_without_updates_share_one_remark(run: Run, fleet: TestClient) ->
     )
 
 
-OFF = "--protect none --no-restart-services --recheck 0 --versions newest --after-failure wait --max-rollbacks 1"
+OFF = "--protect none --no-restart-services --recheck 0 --versions newest --after-failure wait"
 
 
 def terms_of(fleet: TestClient, name: str) -> dict[str, Any]:
     found = stored(fleet, name)
-    names = ("all", "rings", "versions", "after_failure", "recheck_minutes", "max_rollbacks", "reboot")
+    names = ("all", "rings", "versions", "after_failure", "recheck_minutes", "reboot")
     return {name: found[name] for name in names} | found["policy"] | {"optional_safeguards": None}
 
 

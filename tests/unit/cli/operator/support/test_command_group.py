@@ -73,7 +73,6 @@ def test_the_help_of_a_schedule_has_its_careful_defaults() -> None:
     run = safeguards.defaults(installs=True).run
     by_hand = safeguards.defaults(installs=True, by_hand=True).run
     shown = " ".join(CliRunner().invoke(operator.app, ["schedule", "add", "--help-all"]).output.split())
-    assert f"faulty update ({run.max_rollbacks} by default; {by_hand.max_rollbacks} for 'patch GUEST')" in shown
     assert f"after a failure ({run.after_failure} by default)" in shown
 
 

@@ -30,7 +30,7 @@ def section(console: TestClient, name: str) -> str:
 def test_discarded_data_has_its_own_card_when_the_guest_needs_no_repair(
     sim: PackagedFleet, console: TestClient
 ) -> None:
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.check()
     sim.run(6 * 3600)
     assert "were discarded" in section(console, "data-loss")
@@ -49,7 +49,7 @@ def losses(sim: PackagedFleet) -> list[str]:
 
 def test_discarded_data_is_shown_for_seven_days_despite_later_patches(sim: PackagedFleet, console: TestClient) -> None:
     began = sim.now
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.check()
     sim.run(6 * 3600)
     lost = losses(sim)

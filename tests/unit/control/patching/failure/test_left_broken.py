@@ -98,7 +98,7 @@ def test_a_report_does_not_say_that_a_guest_with_an_older_loss_runs(fleet: TestC
     sim.database.write_now(lambda tx: failure_history.acquit(tx, TargetId("c", "lxc:100"), first, ""))
     sim.guests["shop"].is_healthy = True  # the next patch finds a service that it can break
     sim.publish("shop-app", breaks=("shop",))
-    request = {"policy": APPLY, "all": True, "after_failure": "continue", "max_rollbacks": 1}
+    request = {"policy": APPLY, "all": True, "after_failure": "continue"}
     key = fleet.post("/api/rollouts", json=request).json()["id"]
     sim.run(600)
     report = fleet.get(f"/api/reports/{key}").text

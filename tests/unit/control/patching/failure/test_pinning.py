@@ -22,7 +22,7 @@ def sim(database: Database, now: datetime) -> PackagedFleet:
     made = PackagedFleet(database, now, {name: ["libssl", "cart"] for name in ("shop", "wiki")})
     made.publish("libssl")
     made.publish("cart", breaks=("shop", "wiki"))
-    made.schedule(searches=True)
+    made.schedule()
     return made
 
 

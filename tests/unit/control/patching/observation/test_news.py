@@ -131,7 +131,7 @@ def test_a_guest_with_a_symptom_since_its_tries_is_not_said_to_run_as_before(
 ) -> None:
     sim.publish("tool")
     sim.publish("libssl", breaks=("shop",))
-    sim.schedule(searches=True)
+    sim.schedule()
     sim.check()
     sim.run(6 * 3600)
     assert "rolled back, then updated without libssl Status: healthy" in sim.morning_report()

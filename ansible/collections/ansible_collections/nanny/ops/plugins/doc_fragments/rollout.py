@@ -165,13 +165,6 @@ options:
       next run of the schedule replaces that rollout.
     type: str
     choices: [wait, continue]
-  max_rollbacks:
-    description:
-      - Maximum number of rollbacks of one guest in a run. Requires O(after_failure=continue).
-      - With a value above V(1), the rollout finds the faulty update by bisection after a rollback, and installs the
-        other updates.
-    type: int
-    version_added: 0.6.0
   min_age_hours:
     description: Install a version only this many hours after an update check first found it. Updates that fix exploited
       CVEs are installed at once.

@@ -48,7 +48,6 @@ ROLLOUT_TERMS = (
     "min_age_hours",
     "after_failure",
     "recheck_minutes",
-    "max_rollbacks",
 )
 SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_TERMS)
 #: The own window of a schedule, and all that is sent for a schedule.

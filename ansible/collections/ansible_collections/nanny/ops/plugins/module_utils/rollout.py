@@ -40,7 +40,6 @@ ROLLOUT_SPEC = {
     "min_age_hours": NUMBER,
     "after_failure": {"type": "str", "choices": ["wait", "continue"]},
     "recheck_minutes": NUMBER,
-    "max_rollbacks": NUMBER,
 }
 
 

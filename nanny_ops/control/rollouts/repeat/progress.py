@@ -8,11 +8,9 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.search.state import Search
-from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.search import SearchRecord
@@ -38,7 +36,7 @@ def is_between_rounds(run: Run, target: Target) -> bool:
     if not is_open(target) or target.step != "patch":
         return False
     last = order_store.find(run.tx, target.orders.patch)
-    if last is None or last.id == target.orders.check or last.request_as(PatchSpec).clone_only:
+    if last is None or last.id == target.orders.check:
         return True
     if last.started_at is None and last.result is None:
         return True
@@ -46,27 +44,13 @@ def is_between_rounds(run: Run, target: Target) -> bool:
     return not has_answer and step_end.changed_nothing(patch_verdict.end_of(run.tx, last))
 
 
-def is_on_clone(run: Run, target: Target) -> bool:
-    """Return whether a target's present or next order is a try on a clone."""
-    return is_between_rounds(run, target) and bool(history(run, target).search.for_clone)
-
-
 def history(run: Run, target: Target) -> FailureHistory:
     """Return the failure history of a target as it is stored now."""
     return failure_history.at(run.tx, target.place)
 
 
-def failed_round(run: Run, target: Target) -> TargetOrders:
-    """Return the orders of the last failure that is searched; of one in an earlier run, only its patch."""
-    record = record_of(target)
-    for orders in reversed(target.orders.rounds):
-        if (done := record.try_of(orders.patch)) is None or done.result != "passed":
-            return orders
-    harmful = history(run, target).harmful_patches
-    return TargetOrders(patch=harmful[-1] if harmful else "")
-
-
-def save_search(run: Run, target: Target, search: Search) -> None:
-    """Store the search of a target as its clones have left it."""
-    failure_history.record_tries(run.tx, target.place, search)
-    run.suspects = None  # it was read before this change
+def failed_round(target: Target) -> TargetOrders:
+    """Return the orders of the last round that has not passed; no orders if all have."""
+    failed = {one.order_id for one in record_of(target).tries if one.result != "passed"}
+    rounds = (*target.orders.rounds, target.orders)
+    return next((orders for orders in reversed(rounds) if orders.patch in failed), NO_ORDERS)

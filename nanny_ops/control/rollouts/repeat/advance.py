@@ -9,17 +9,17 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.search.pool import Version
+from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.rollouts import target_end, verification, version_limit
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.repeat import others, progress, snapshots
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
-from nanny_ops.control.rollouts.tries import clones, others, progress, snapshots
 from nanny_ops.protocol.logic import health, judge
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.search import STOPS, HeldVersion, Proof, SearchRecord, Try, TryResult
+from nanny_ops.protocol.search import HeldVersion, Proof, SearchRecord, Try, TryResult
 from nanny_ops.protocol.text.clock import age_seconds
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN, PASSED, Breakage, TargetVerdict
@@ -37,7 +37,7 @@ def after_round(run: Run, target: Target) -> Target:
     if result == "loss_stays":
         breakage = _record_lasting_loss(run, target, breakage)
     done = _as_try(run, target, patch, result)
-    if not record.tries and not (_begins(run, target, patch, result) or done.is_incomplete):
+    if not record.tries and result in {"passed", "inconclusive"} and not done.is_incomplete:
         return target
     run.suspects = None
     if breakage and (not record.symptom or result == "loss_stays"):
@@ -47,8 +47,6 @@ def after_round(run: Run, target: Target) -> Target:
     record = replace(record, tries=[*record.tries, done], stop="", detail="")
     if not _may_go_on(run, target, record):
         return _with_end(run, progress.with_record(target, record), "obstacle", "")
-    if result == "failed" and len(record.tries) > 1 and not any(one.on_clone for one in record.tries):
-        clones.begin(run, target, patch)  # the round may be the first without an application
     orders = TargetOrders(rounds=(*target.orders.rounds, replace(target.orders, rounds=())))
     again = replace(target, state="pending", step="patch", outcome=None, reason="", orders=orders)
     return progress.with_record(again, record)
@@ -56,14 +54,11 @@ def after_round(run: Run, target: Target) -> Target:
 
 def close(run: Run, target: Target, stop: str, detail: str) -> Target:
     """Return a target between two tries as ended, with the orders of the round that tells how it is now."""
-    clones.end(run, target, detail or STOPS[stop] or "No other update can be installed without the suspected update.")
     rounds = target.orders.rounds
     decisive = _decisive(progress.record_of(target), rounds)
     orders = next(one for one in rounds if one.patch == decisive.order_id)
     target = replace(target, orders=replace(orders, rounds=rounds[:-1] if orders is rounds[-1] else rounds))
     target = _with_end(run, replace(target, waiting_since=None, awaited_lock=None), stop, detail)
-    if not run.request.tries_on_guest and len(rounds) == 1 and progress.record_of(target).is_search:
-        run.ring.searched -= 1  # its failure is in the ring's count again
     if decisive.result == "passed" and (patch := order_store.find(run.tx, orders.patch)):
         passed = replace(target, state="succeeded", outcome=patch.outcome, reason=_reason(target, patch))
         return replace(passed, step="probe", reason="") if orders.reboot or orders.probe else passed
@@ -106,27 +101,9 @@ def _reason(target: Target, patch: StoredOrder) -> str:
     return f"{counted(record.installed, 'update')} in {counted(len(record.kept), 'patch', 'patches')}."
 
 
-def _begins(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> bool:
-    """Return whether tries follow the ordinary patch of a target."""
-    if not run.request.tries_on_guest:
-        has_clones = result == "failed" and others.may_put_off_halt(run) and clones.begin(run, target, patch)
-        run.ring.searched += has_clones
-        return has_clones
-    if result == "passed":  # an earlier run may have left a search
-        clones.resume(run, target, patch)
-        return progress.history(run, target).search.has_next_try
-    if result == "failed":
-        clones.begin(run, target, patch)
-    return result != "inconclusive"
-
-
 def _may_go_on(run: Run, target: Target, record: SearchRecord) -> bool:
     """Return whether the last round has left its guest in a known state, on which another can build."""
     last = record.tries[-1]
-    if record.tries[0].is_incomplete and record.is_search and not run.request.tries_on_guest:
-        return False
-    if last.result == "loss_stays":
-        return sum(one.result == "loss_stays" for one in record.tries) == 1
     if last.result == "passed":
         lacks_reboot = run.request.reboot != "never" and rollout_verdict.of(target).reason("reboot_required")
         return target.state == "succeeded" and not (last.updates and lacks_reboot)
@@ -140,7 +117,7 @@ def _result(run: Run, target: Target, verdict: TargetVerdict) -> TryResult:
         if _end_of_patch(run, target) is not StepEnd.INCOMPLETE:
             return "inconclusive"
         is_repaired = verification.report_of(run, target.orders.patch).end == StepEnd.INSTALLATION_REPAIRED
-        return "repaired" if is_repaired and run.request.tries_on_guest and verdict.level not in DOWN else "passed"
+        return "repaired" if is_repaired and verdict.level not in DOWN else "passed"
     end = _ending(run, target).end
     if end is StepEnd.LOSS_STAYS:
         return "loss_stays"
@@ -198,19 +175,14 @@ def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
     refused = {(one.name, one.version) for report in reports.values() for one in report.failed_packages()}
     patches = order_store.get_many(run.tx, [one.order_id for one in record.tries]).values()
     tried = {(one.name, one.version) for patch in patches for one in failure_history.tried(run.tx, patch)}
-    versions = [*own.search.blamed, *own.search.pool]
-    if (
-        record.first.result != "passed" or not record.is_search
-    ):  # what earlier runs have held has no part in this failure
-        versions = [version for version in versions if version in tried]
+    versions = [version for version in own.suspects if version in tried]  # those of earlier runs have no part in it
     held = [HeldVersion(name=one[0], version=one[1], proof=_proof(own, one, refused)) for one in versions]
     way_back = snapshots.way_back(run, target) if record.kept else None
     snapshot = way_back.name if way_back else ""
-    is_final = stop == "given_up" or own.search.has_given_up
-    ended = replace(record, stop=stop, detail=detail, held=held, is_final=is_final, snapshot=snapshot)
+    ended = replace(record, stop=stop, detail=detail, held=held, is_final=True, snapshot=snapshot)
     return progress.with_record(target, ended)
 
 
 def _proof(own: FailureHistory, version: Version, refused: set[Version]) -> Proof:
     """Return the proof of a suspect; the history keeps a refusal by dpkg only if that has done no harm."""
-    return "installation" if version in own.search.found and version in refused else own.proof_of(version)
+    return "installation" if version in refused else own.proof_of(version)

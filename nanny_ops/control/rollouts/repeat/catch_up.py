@@ -9,10 +9,10 @@ from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import retry, verification, window
+from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import progress
 from nanny_ops.protocol.logic import incomplete
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import PatchReport
@@ -25,9 +25,7 @@ BRIEFLY = 2
 
 def is_wanted(run: Run, target: Target, own: FailureHistory) -> bool:
     """Return whether a target gets another try for the updates that its last one has left out."""
-    tries = [one for one in progress.record_of(target).tries if not one.on_clone]
-    if len(tries) > 1 and tries[-1].result == "failed":  # only a try without the suspect shows what is still left
-        return tries[-2].is_incomplete and bool(own.held)
+    tries = progress.record_of(target).tries
     if not tries or not tries[-1].is_incomplete or condition.needs_repair_check(own):
         return False
     report = verification.report_of(run, tries[-1].order_id)

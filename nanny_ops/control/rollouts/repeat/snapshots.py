@@ -10,10 +10,10 @@ from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts import verification, window
+from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import progress
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.verdict import DOWN

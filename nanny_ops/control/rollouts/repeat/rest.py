@@ -1,0 +1,56 @@
+"""The updates that a guest still gets in the run that has rolled it back.
+
+No run rolls a guest back twice, so these are the unsuspected updates that a downgrade can undo. The next run installs
+the other unsuspected updates.
+"""
+
+from typing import NamedTuple
+
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.suspect_ranking import Ranking
+from nanny_ops.control.patching.package import GONE
+from nanny_ops.control.rollouts import after_failure, verification
+from nanny_ops.control.rollouts.repeat import progress
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.package_name import is_for_package_manager
+
+
+class Rest(NamedTuple):
+    """The updates of a failed patch that are not held, by name."""
+
+    now: set[str]
+    later: set[str]
+
+
+def of(run: Run, target: Target) -> Rest:
+    """Divide the updates of the patch that was rolled back."""
+    orders = progress.failed_round(target)
+    if (patch := order_store.find(run.tx, orders.patch)) is None:
+        return Rest(set(), set())
+    changes = failure_history.tried(run.tx, patch)
+    versions = [(one.name, one.version) for one in changes if one.action not in GONE]
+    free = set(versions).difference(after_failure.suspects_of(run).on(target.place, versions))
+    # A new package comes only with the update that needs it.
+    names = {name for name, _ in free} - {one.name for one in changes if one.action == "install"}
+    reversible = _reversible(run, orders, {name for name, _ in versions})
+    ranking = failure_history.rank(run.tx, patch, changes, [orders.failed_check] if orders.failed_check else [])
+    now = (names & reversible) - _suspected(ranking, reversible)
+    return Rest(now, names - now)
+
+
+def _suspected(ranking: Ranking, reversible: set[str]) -> set[str]:
+    """Return the updates that may be the cause. A downgrade has not ended their failure, or could not be tried."""
+    if not ranking.is_guess:
+        return {name for name, _ in ranking.likeliest}
+    names = {name for name, _ in ranking.candidates}
+    return (names - reversible) or names
+
+
+def _reversible(run: Run, orders: TargetOrders, names: set[str]) -> set[str]:
+    if not run.request.policy.save_packages or verification.report_of(run, orders.patch).why_no_rollback():
+        return set()
+    return {name for name in names if is_for_package_manager(name) and not downgrade.refusal_by_name(name)}
