@@ -1,6 +1,7 @@
 """Simulated nights with faults, harmful updates and an admin's acts, judged by the promises; see tests/fakes/night."""
 
 import argparse
+import gc
 import os
 import shutil
 import subprocess
@@ -144,6 +145,8 @@ def main() -> int:
     arguments = parser.parse_args()
     if arguments.release:
         return on_release(arguments.release, sys.argv[1:])
+    gc.freeze()
+    gc.set_threshold(50_000)  # a play makes many short-lived objects
     if arguments.guests:
         scenario = draw_fleet(arguments.first_seed, arguments.guests, is_shared=arguments.shared_storage)
         if arguments.cluster_limit:

@@ -11,7 +11,9 @@ class Puppet:
 
     def __init__(self, work: Callable[[], Any]) -> None:
         self._work = work
-        self._go, self._back = threading.Semaphore(0), threading.Semaphore(0)
+        self._go, self._back = threading.Lock(), threading.Lock()  # as semaphores, which cost several times more
+        self._go.acquire()
+        self._back.acquire()
         self._pause: float | None = None
         self._wrong: BaseException | None = None
         self._answer: Any = None

@@ -197,11 +197,11 @@ class Admin:
         Client(self.cluster, entry.node).put(path, **{_NAME[entry.kind]: act.name})
 
     def _roll_back(self, guest: Inside, _act: Act) -> None:
-        if not guest.snapshots:
+        if not guest.restore_points:
             self.cluster.stage.tell(f"{guest.name} has no snapshot")
             return
         before = guest.disk
-        self._post(guest, f"snapshot/{list(guest.snapshots)[-1]}/rollback")
+        self._post(guest, f"snapshot/{list(guest.restore_points)[-1]}/rollback")
         guest.reject(before)
         self._start(guest)
 

@@ -19,6 +19,8 @@ DAILY = "tzdata"
 #: Further libraries of each service, the one of them that can be harmful, and the package that sets up the network.
 MODULES = ("libarchive", "libcurl", "libexpat", "libpng", "libxml")
 BAD_MODULE, NETWORK = "libexpat", "ifupdown"
+#: How the name of a kept state begins.
+KEPT = "nanny-kept-"
 #: Seconds from the start of a guest until it serves.
 BOOT = {"lxc": 4.0, "qemu": 25.0}
 
@@ -71,6 +73,8 @@ class Trait(StrEnum):
     #: The new version of its service converts the data. The old version then fails if the data is on a bind mount, and
     #: otherwise starts with an empty file.
     MIGRATES = "migrates"
+    #: With that: it converts the file in place, so that nothing shows the migration.
+    HIDES_MIGRATION = "hides_migration"
     #: It has a pending change in Proxmox VE with which it cannot start.
     BAD_SETTING = "bad_setting"
 
@@ -96,6 +100,7 @@ class Disk:
     service_records: int = 0
     #: Whether the service's data has the format of the new version.
     is_converted: bool = False
+    was_emptied: bool = False
 
 
 @dataclass
@@ -211,6 +216,11 @@ class Inside:
     @property
     def storage(self) -> str:
         return self.entry.volumes[0].storage
+
+    @property
+    def restore_points(self) -> dict[str, Snapshot]:
+        """Its snapshots, oldest first, without the states that were kept before a downgrade or a rollback."""
+        return {name: one for name, one in self.snapshots.items() if not name.startswith(KEPT)}
 
     @property
     def package(self) -> str:
@@ -351,6 +361,7 @@ class Inside:
             self.stage.tell(f"{self.name}: the old version of its service empties the converted data")
             disk.records &= ~disk.service_records
             disk.service_records = 0
+            disk.was_emptied = True
         disk.is_converted = is_new
 
     def stop(self) -> None:
@@ -383,8 +394,8 @@ class Inside:
         if package == self.harmful and version == NEW:
             self.has_met_harm = True
             self.damaged_at = self.stage.seconds()
-        if self.snapshots:
-            list(self.snapshots.values())[-1].is_used = True
+        if self.restore_points:
+            list(self.restore_points.values())[-1].is_used = True
 
     def reject(self, before: Disk, original: "Inside | None" = None) -> None:
         """Note the versions that it lacks since the admin has gone back from a disk: its own, or its original's."""

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from datetime import timedelta
 
-from tests.fakes.night import application, network, saved
+from tests.fakes.night import application, data, network, saved
 from tests.fakes.night.guest import Inside, Trait
 
 #: The guest that resolves names for the others.
@@ -69,7 +69,7 @@ def _of_later_days(guest: Inside, script: str, arguments: Sequence[str]) -> list
             return [f"now\t{now}", "end"]
         case "last_words":
             return []
-    lines = saved.answer(guest, script, arguments)
+    lines = data.answer(guest, script) or saved.answer(guest, script, arguments)
     return application.answer(guest, script, arguments) if lines is None else lines
 
 

@@ -6,8 +6,9 @@
    names. It is no problem in that part of the report or in a mail, unless a hindrance lasts; that is told once.
 3. What the admin has said of a guest holds for that guest and for no other, and a message comes before the next run
    when a copy or a successor appears. A rollback by the admin is such a word.
-4. A guest that an update has harmed lacks only that update in the morning, unless a limit of the search applies and the
-   report names the guest. The limits on rollbacks hold, and a night leaves one snapshot, with the evening's packages.
+4. A guest that an update has harmed lacks only that update in the morning, unless it was rolled back or has no room for
+   a snapshot, and the report names it. No night rolls a guest back twice. A night leaves one snapshot, with the
+   evening's packages, and at most two kept states.
 5. Each write that a guest has acknowledged is in the guest, or in a snapshot or backup that a mail names.
 
 A guest is sound unless an update is harmful to it. No fault lasts longer than ten minutes, except those that
@@ -34,8 +35,8 @@ from tests.fakes.night.stage import EVENING
 
 #: The failures that the careful defaults allow among six guests, once the canary has passed.
 BUDGET = 1
-#: The rollbacks of a guest in one night that the manual allows, and those of a guest whose data a rollback may cost.
-ROLLBACKS, ROLLBACKS_WITH_DATA = 8, 4
+#: The states that a night may keep of a guest: one from before the downgrades, and one from before the rollback.
+KEPT_STATES = 2
 #: With fewer seconds of the window left, a patch with its reboot and its rollback need not begin.
 LAST_START = 1800
 #: The hindrances with which a canary may give way to another guest.
@@ -350,11 +351,8 @@ class Morning:
             yield Verdict.KEPT_UNTOLD if _missing(guest, *named) else Verdict.WRITES_KEPT, f"{_missing(guest)} records"
 
     def _is_search_limited(self, guest: Inside) -> bool:
-        if not self.cluster.storage_of(guest).snapshots or self._is_on_short_pool(guest):
-            return True
-        if _has_data_at_risk(guest):  # it gets no try that is likely to fail
-            return self._rollbacks(guest) > 0
-        return self._rollbacks(guest) >= max(1, self._allowed_rollbacks(guest) - 1)
+        """Return whether no search can follow a failure: it would risk a second rollback, or have no snapshot."""
+        return self._rollbacks(guest) > 0 or self._is_on_short_pool(guest)
 
     def _limits(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if self._rollbacks(guest) > self._allowed_rollbacks(guest):
@@ -363,9 +361,10 @@ class Morning:
     def _snapshots(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if trouble_of(self.cluster, guest) or not self.cluster.storage_of(guest).snapshots:
             return
-        new = [one for name, one in guest.snapshots.items() if name not in self.before.snapshots]
-        if len(new) > 1:
-            yield Verdict.SNAPSHOTS_PILE_UP, str(len(new))
+        new = [one for name, one in guest.restore_points.items() if name not in self.before.snapshots]
+        kept = len(guest.snapshots.keys() - self.before.snapshots) - len(new)
+        if len(new) > 1 or kept > KEPT_STATES:
+            yield Verdict.SNAPSHOTS_PILE_UP, f"{len(new)}, and {kept} kept states"
         versions = self.before.versions.get(guest.label)
         if self._installed(guest) and not any(one.disk.versions == versions for one in new):
             yield Verdict.EVENING_LOST, ""
@@ -374,9 +373,8 @@ class Morning:
         return sum(at >= self.before.at for at in guest.rolled_back_at)
 
     def _allowed_rollbacks(self, guest: Inside) -> int:
-        if not (guest.harm or guest.was_cut_off):
-            return int(guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits)
-        return ROLLBACKS_WITH_DATA if _has_data_at_risk(guest) else ROLLBACKS
+        has_own_fault = guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits
+        return int(bool(guest.harm) or guest.was_cut_off or has_own_fault)
 
     def _installed(self, guest: Inside) -> list[str]:
         """Return the packages that a guest got in this night, even if it was rolled back."""
@@ -390,7 +388,7 @@ class Morning:
 
     def _aftermath(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if self.night == 1:
-            needless = [name for name, snapshot in guest.snapshots.items() if not snapshot.is_used]
+            needless = [name for name, snapshot in guest.restore_points.items() if not snapshot.is_used]
             yield from ((Verdict.NEEDLESS_SNAPSHOT, name) for name in needless)
             return
         lacking = self._lacking(guest)
@@ -468,10 +466,6 @@ class Morning:
 def _missing(guest: Inside, *copies: int) -> int:
     """Return how many acknowledged records are neither in a guest nor in one of some copies."""
     return (guest.acknowledged & ~reduce(or_, copies, guest.disk.records)).bit_count()
-
-
-def _has_data_at_risk(guest: Inside) -> bool:
-    return bool(guest.clients) or Trait.TAKES_MAIL in guest.traits or Trait.BIND_MOUNT in guest.traits
 
 
 def _has_own_trouble(guest: Inside) -> bool:

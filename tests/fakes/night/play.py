@@ -10,10 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 from typing import Any
+from unittest import mock
 
 import structlog
 
 from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.procedure import node_limits
 from nanny_ops.machine.run import ProcessResult
 from tests.fakes import virtual_time
 from tests.fakes.night import judge, stand_ins
@@ -74,7 +76,8 @@ def play(scenario: Scenario, *, next_night: bool = True) -> Played:
 
     async def story() -> Played:
         night = _Night(scenario, Path(home))
-        with stand_ins.replaced(night.answers()), _errors_noted(night.stage):
+        no_packages = mock.patch.object(node_limits, "DPKG_STATUS", Path(home, "status"))  # not those of this machine
+        with stand_ins.replaced(night.answers()), _errors_noted(night.stage), no_packages:
             return await night.play(next_night=next_night)
 
     with tempfile.TemporaryDirectory(prefix="nanny-night-", dir=_MEMORY if _MEMORY.is_dir() else None) as home:

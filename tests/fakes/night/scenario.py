@@ -226,7 +226,7 @@ def draw_hindered(seed: int) -> Scenario:
 def _draw_traits(random: Random, plan: GuestPlan, *, is_restarted: bool) -> tuple[Trait, ...]:
     clues: list[tuple[Trait, ...]] = [(), (Trait.NAMES_CAUSE,), (Trait.NO_CLUE,)]
     others: list[tuple[Trait, ...]] = [(Trait.NEEDS_RESTART,), (Trait.LOSES_PORT,), (Trait.TAKES_MAIL,)]
-    others += [(Trait.MIGRATES,)] * 2
+    others += [(Trait.MIGRATES,), (Trait.MIGRATES, Trait.HIDES_MIGRATION)]
     if not is_restarted:
         others.append((Trait.BAD_SETTING,))
     if plan.storage == THIN:
