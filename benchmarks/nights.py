@@ -18,7 +18,7 @@ from benchmarks._figures import Figure, show
 from tests.fakes.night.fleet import draw_fleet
 from tests.fakes.night.judge import BROKEN, PROMISES, Verdict
 from tests.fakes.night.play import DAY, Played, play
-from tests.fakes.night.scenario import Scenario, draw, draw_hindered, draw_series, draw_untidy
+from tests.fakes.night.scenario import REPAIRS, Scenario, draw, draw_hindered, draw_series, draw_untidy
 
 ROOT = Path(__file__).parents[1]
 
@@ -106,6 +106,19 @@ def figures_of_fleet(played: Played) -> list[Figure]:
     ]
 
 
+def figures_of_repairs() -> Iterator[Figure]:
+    """Yield what each of some harmful updates costs a guest."""
+    for name, scenario in REPAIRS.items():
+        played = play(scenario, next_night=False)
+        if played.crashes or not played.costs:
+            sys.exit(f"{played}\nThe guest was not repaired: {name}")
+        (cost,) = played.costs.values()
+        yield Figure(f"{name}: lost", cost.lost, "records", 0)
+        yield Figure(f"{name}: only in a kept state", cost.only_kept, "records")
+        yield Figure(f"{name}: service down", cost.down_seconds, "s")
+        yield Figure(f"{name}: rollbacks", cost.rollbacks, "rollbacks", 1)
+
+
 def print_broken(played: Played) -> None:
     """Print the findings that break a promise, and the first crash."""
     for line in (*played.broken, *played.crashes[:1]):
@@ -134,6 +147,7 @@ def main() -> int:
     parser.add_argument("--shared-storage", action="store_true", help="put all those guests on one storage")
     parser.add_argument("--cluster-limit", type=int, help="the setting patch_cluster_limit for those guests")
     parser.add_argument("--hindered", type=int, default=25, help="nights with failing downloads, hooks and the like")
+    parser.add_argument("--repairs", action="store_true", help="instead, measure what six harmful updates cost")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--story", type=int, nargs="+", metavar="SEED", help="tell what happens in these nights")
@@ -147,6 +161,8 @@ def main() -> int:
         return on_release(arguments.release, sys.argv[1:])
     gc.freeze()
     gc.set_threshold(50_000)  # a play makes many short-lived objects
+    if arguments.repairs:
+        return show(list(figures_of_repairs()), arguments.json)
     if arguments.guests:
         scenario = draw_fleet(arguments.first_seed, arguments.guests, is_shared=arguments.shared_storage)
         if arguments.cluster_limit:

@@ -6,12 +6,8 @@ import pytest
 
 from tests.fakes.night.guest import BAD_MODULE, INIT, LIBRARY, MODULES, Harm, Trait
 from tests.fakes.night.judge import Verdict
-from tests.fakes.night.scenario import Fault, Scenario, Trouble, draw_untidy
+from tests.fakes.night.scenario import Fault, Scenario, Trouble, alone, draw_untidy
 from tests.integration.test_nights import played, verdicts
-
-
-def alone(harm: Harm, *traits: Trait) -> Scenario:
-    return Scenario(guests=("wiki",), offered=(LIBRARY,), harms={"wiki": harm}, traits={"wiki": traits})
 
 
 def with_client(scenario: Scenario) -> Scenario:

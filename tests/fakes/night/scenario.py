@@ -127,6 +127,22 @@ class Scenario:
         return any(Trait.BIND_MOUNT in traits for traits in self.traits.values())
 
 
+def alone(harm: Harm, *traits: Trait) -> Scenario:
+    """Return the night of one container with a harmful update, and without faults."""
+    return Scenario(guests=("wiki",), offered=(LIBRARY,), harms={"wiki": harm}, traits={"wiki": traits})
+
+
+#: The nights in which releases are compared by what a harmful update costs.
+REPAIRS = {
+    "own package": alone(Harm.SERVICE_FAILS),
+    "library, named in the log": replace(alone(Harm.MODULE_BREAKS, Trait.NAMES_CAUSE), offered=(LIBRARY, *MODULES)),
+    "library, no clue": replace(alone(Harm.MODULE_BREAKS, Trait.NO_CLUE), offered=(LIBRARY, *MODULES)),
+    "after the reboot": replace(alone(Harm.FAILS_AFTER_BOOT), offered=(LIBRARY, INIT)),
+    "migrated data": alone(Harm.SERVICE_FAILS, Trait.MIGRATES),
+    "does not start": alone(Harm.DOES_NOT_START),
+}
+
+
 def draw(seed: int) -> Scenario:
     """Return the night of a seed: up to four faults and three harmful updates, and sometimes none."""
     random = Random(seed)
