@@ -111,7 +111,7 @@ class Schedule(ScheduleRequest):
     unprotected: bool = False
     #: What will not work in its next runs; null in lists, and in the answer to a pause, a skip or a run.
     warnings: list[str] | None = None
-    #: Its next run in plain words; only in the answer to a request with dry, preview, time or ``careful``.
+    #: Its next run in plain words; only in the answer to its creation or change, or to a request with preview.
     preview: list[str] | None = None
     #: The lines of ``preview`` that are specific to it, without the usual snapshot, health check and rollback.
     brief: list[str] | None = None

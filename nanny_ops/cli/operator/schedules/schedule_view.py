@@ -115,9 +115,7 @@ def show_stored(schedule: Schedule, done: str, *, as_json: bool) -> None:
         done = "stored, with no change to its time, targets or options"
     print_lines([f"The schedule {schedule.name} was {done}. It runs {_rhythm(schedule)}."])
     _print_changes(schedule)
-    pauses = schedule_words.interruptions(schedule)
-    dry_run = [plan_words.DRY_RUN] if schedule.policy.mode != "apply" else []
-    _print_points(schedule, schedule.brief or schedule.preview or [*pauses, _next_run(schedule), *dry_run])
+    _print_points(schedule, schedule.brief or ())
     print_lines([f"Each step: {shlex.join(['nanny-ops', 'schedule', 'preview', schedule.name])}"])
 
 

@@ -146,7 +146,7 @@ async def create_schedule(
     body: Definition, person: AsPerson, control: Control, response: Response, dry: Dry = False
 ) -> Schedule:
     """Create a schedule, which runs at once if it names a window that is open; needs the role operator."""
-    request, night, shown, checked = await _check(control, person, "", body, dry=dry)
+    request, night, shown, checked = await _check(control, person, "", body)
     if dry:
         response.status_code = 200
         return replace(shown, id="")
@@ -215,7 +215,7 @@ async def replace_schedule(
     """
     if sent is not None:
         body = await control.database.read(lambda tx: _with_stored(tx, person, schedule_id, sent))
-    request, night, shown, checked = await _check(control, person, schedule_id, body, dry=dry)
+    request, night, shown, checked = await _check(control, person, schedule_id, body)
     if dry:
         return shown
     changed = await _write(
@@ -298,7 +298,7 @@ def _with_stored(tx: Tx, person: Person, key: str, sent: dict[str, Any]) -> Sche
     return replace(body, policy=replace(body.policy, probes=body.policy.probes[: len(whole["policy"]["probes"])]))
 
 
-async def _check(control: State, person: Person, key: str, body: ScheduleDefinition, *, dry: bool) -> Checked:
+async def _check(control: State, person: Person, key: str, body: ScheduleDefinition) -> Checked:
     """Check a definition outside the writer."""
     if not body.name:
         raise ValidationFailed("name: give the schedule a name, such as 'weekly'.", field="name")
@@ -313,7 +313,7 @@ async def _check(control: State, person: Person, key: str, body: ScheduleDefinit
             stored = SCHEDULES.get_to_change(tx, person, key, request.team_id)
             old = schedule_view.to_response(tx, stored, control.clock())
         schedule, revision = schedule_service.draft(tx, person, key, request, control.clock(), night=night)
-        shown = _forecast(tx, schedule, control, preview=dry or bool(body.time or body.careful), night=night)
+        shown = _forecast(tx, schedule, control, preview=True, night=night)
         if old is not None:
             shown = replace(shown, changes=schedule_changes.between(tx, old, shown, control.clock()))
         doubts = window_service.preview(night, control.clock(), 1).warnings if night else []

@@ -157,6 +157,15 @@ def test_a_schedule_keeps_its_backups_until_somebody_chooses_otherwise(run: Run,
     assert stored(fleet, "weekly")["policy"]["keep_backups"] is False
 
 
+def test_a_schedule_with_a_window_is_described_like_one_with_a_time(run: Run, fleet: TestClient) -> None:
+    with_time = run("add web sat 02:00").stdout
+    run("remove web")
+    window = {"name": "saturday", "cron": "0 2 * * sat", "duration_seconds": 4 * 3600}
+    fleet.post("/api/windows", json=window).raise_for_status()
+    assert run("add web --window saturday").stdout == with_time
+    assert "A reboot follows where the updates require it." in with_time
+
+
 def test_options_win_and_a_schedule_with_a_window_has_the_same_defaults(run: Run, fleet: TestClient) -> None:
     run("add a 'mon 02:00' --tag web --reboot never --probe tcp:80 --duration 2h --time-zone UTC")
     own = stored(fleet, "a")
