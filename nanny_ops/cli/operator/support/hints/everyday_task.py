@@ -222,11 +222,21 @@ TASKS = (
     Task(
         f"{_PATCH} + at time later tomorrow", {"patch one guest each week": "schedule add NAME sat 02:00 --guest GUEST"}
     ),
+    Task(
+        "rollout + start run add create",
+        {"see the plan for all guests": "patch --all --preview", "patch all guests now": "patch --all"},
+    ),
+    Task(
+        "patch + run",
+        {"scan one guest for updates": "patch GUEST --dry-run", "install them, and reboot if required": "patch GUEST"},
+        marks="--dry-run",
+    ),
     Task(_PATCH, _PENDING | {"patch one guest now": "patch GUEST"}),
     Task(f"{_GUEST} + {_END}", _EXCLUDE),
     Task("config settings", {"see a schedule's settings": "schedule show SCHEDULE", "see its name": "schedule list"}),
     Task("run", {"patch one guest now": "patch GUEST", "run a whole schedule now": "schedule run SCHEDULE"}),
     Task("pct qm", {"list the guests": "guest list", "see one": "guest show GUEST"}),
+    Task("order", {"list the tasks, which the API calls orders": "task history"}),
 )
 
 

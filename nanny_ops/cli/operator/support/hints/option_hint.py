@@ -92,6 +92,8 @@ def argument_refusal(ctx: Any, line: TypedLine, words: Sequence[str]) -> str:
     typed = [options[name] for name in line.options]
     missing = [param for param in params if param.required and param.param_type_name == "option" and param not in typed]
     if extra:
+        if refusal := _for_filler(ctx, line, words):
+            return refusal
         return f"This command does not take '{shown(*extra)}'. {_for_argument(ctx, line, words, missing)}"
     needed = [argument for argument in arguments if argument.required]
     if len(line.arguments) < len(needed):
@@ -101,6 +103,18 @@ def argument_refusal(ctx: Any, line: TypedLine, words: Sequence[str]) -> str:
         whole = suggestion.checked(ctx.find_root(), [*path_of(ctx), *words])
         return f"{said} Write {quoted(*whole)}." if whole else said
     return ""
+
+
+def _for_filler(ctx: Any, line: TypedLine, words: Sequence[str]) -> str:
+    """Return the refusal of ``now`` in ``reboot now 104``, where the first word is the surplus one; else empty."""
+    first = line.arguments[0]
+    if path_of(ctx) != ["reboot"] or "now" not in vocabulary.VERBS.get(first, ()):
+        return ""
+    if not suggestion.checked(ctx.find_root(), ["reboot", *line.arguments[1:]]):
+        return ""
+    rest = list(words)
+    rest.remove(first)
+    return f"This command does not take '{first}'. Did you mean {quoted('reboot', *rest)}?"
 
 
 def before_command(root: Any, name: str) -> str:

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.support.hints import everyday_task, suggestion
-from nanny_ops.errors import ValidationFailed
+from nanny_ops.errors import NotFound, ValidationFailed
 from tests.unit.cli.operator.test_mistakes import Run, run
 
 __all__ = ["run"]
@@ -59,6 +59,11 @@ def test_a_line_that_would_be_refused_is_not_suggested(root: Any, line: str) -> 
         ("node upgrade pve1", "node patch pve1"),
         ("cve ignore CVE-2024-1234", "cve accept CVE-2024-1234 --reason REASON"),
         ("pin nginx", "hold add nginx --reason REASON"),
+        ("rollout start", "patch --all"),
+        ("rollout start --all", "patch --all"),
+        ("rollout start --guest web1", "patch --all --preview"),
+        ("exception list", "hold list"),
+        ("order list", "task history"),
         ("upgrade web1 -s", "patch web1 --dry-run"),
     ],
 )
@@ -73,6 +78,9 @@ def test_the_hint_has_the_command_for_the_wish(line: str, command: str) -> None:
         ("hold add curl wget git", '--reason "wget'),
         ("schedule change demo --exclude mail1 --until friday", "schedule pause"),
         ("hold nginx --guest web1", "nginx --reason"),
+        ("rollout start", "resume"),
+        ("rollout run --all", "resume"),
+        ("reboot cancel 104", "reboot 104"),
         ("skip web1", "schedule skip web1"),
     ],
 )
@@ -83,6 +91,12 @@ def test_a_hint_does_not_widen_the_wish(line: str, wider: str) -> None:
 def test_a_guest_in_place_of_a_cve_leads_to_its_cves(run: Run) -> None:
     with pytest.raises(ValidationFailed, match="cve list --guest"):
         run("cve show db1")
+
+
+def test_a_patch_with_an_unclear_verb_is_told_the_scan_first(run: Run) -> None:
+    with pytest.raises(NotFound) as refused:
+        run("patch run 104 --yes")
+    assert re.findall(r"'nanny-ops ([^']*)'", str(refused.value)) == ["patch GUEST --dry-run", "patch GUEST"]
 
 
 def test_an_option_without_effect_is_named(run: Run) -> None:

@@ -31,6 +31,8 @@ __all__ = ["run"]
         ("schedule skip demo friday", "--blackout"),
         ("guest reboot web1", "'nanny-ops reboot web1'"),
         ("reboot vm 100", "'nanny-ops reboot GUEST'"),
+        ("reboot now 104 --dry-run", "does not take 'now'. Did you mean 'nanny-ops reboot 104 --dry-run'?"),
+        ("reboot 104 now", "does not take 'now'."),
         ("release-upgrade upgrade web1", "'nanny-ops release-upgrade run web1'"),
         ("notification disable x", "'nanny-ops notification change x --disable'"),
         ("updates ls", "'nanny-ops updates list'"),
