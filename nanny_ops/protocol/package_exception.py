@@ -85,6 +85,8 @@ class PackageException:
     pinned: bool = False
     #: For people, if only some have that pin: the others.
     unpinned_on: str = ""
+    #: Of a user's hold: whether a task has yet to write its pin on some of its targets.
+    pin_pending: bool = False
     #: The running search that has downgraded this version temporarily; empty for any other hold.
     search_id: str = ""
     #: The other held packages of the same source, which this suspect may need; lists leave it empty.
@@ -98,9 +100,10 @@ class PackageException:
     @property
     def binds(self) -> str:
         """Return what obeys it."""
+        pending = " (apt pin pending)" if self.pin_pending else ""
         if self.unpinned_on:
-            return f"apt too, but only nanny-ops on {self.unpinned_on}"
-        return "apt too" if self.pinned else "only nanny-ops"
+            return f"apt too, but only nanny-ops on {self.unpinned_on}{pending}"
+        return "apt too" if self.pinned else f"only nanny-ops{pending}"
 
     @property
     def label(self) -> str:

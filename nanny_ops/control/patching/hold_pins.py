@@ -64,7 +64,7 @@ def wanted(
     rows = [row for row in hold_store.active(tx, agent.team_id, now) if row.object in objects.get(row.scope, ())]
     if not (rows := [row for row in rows if row.by_admin and is_for_package_manager(row.package)]):
         return []
-    may_add = script_for([system])[0] == "apt" and policies.allows_downgrades(tx, agent, guest.vmid if guest else None)
+    may_add = _takes_pins(tx, agent, guest, system)
     is_excluded = left_alone.exclusion_of(guest, now) is not None
     new = {row.package for row in rows if may_add and (row.scope == "guest" or not is_excluded)}
     return sorted(new | {row.package for row in rows if row.package in written})
@@ -81,14 +81,35 @@ def coverage(tx: Tx, row: HeldPackage) -> tuple[list[str], list[str]]:
     """Return the names of the targets of a hold whose own apt was last seen to obey it, and those of the others."""
     if not is_for_package_manager(row.package):
         return [], []
-    known = tx.found(("hold subjects", row.team_id), lambda: subjects(tx, row.team_id))
-    under = [one for one in known if row.object in one.objects.get(row.scope, ())]
+    under = _under(tx, row)
     pinned = [one for one in under if one.pins.holds.get(row.package)]
     others = [one for one in under if not one.pins.holds.get(row.package)]
     if pinned:  # such as a Windows VM, to which no hold means anything
         alone = left_alone.of_guests(tx, [one.target.guest.id for one in others if one.target.guest])
         others = [one for one in others if not (one.target.guest and one.target.guest.id in alone)]
     return _names(pinned), _names(others)
+
+
+def is_pending(tx: Tx, row: HeldPackage, now: datetime) -> bool:
+    """Return whether a target is to get the pin of a hold, and its pin file does not name that hold yet."""
+    if not (row.by_admin and is_for_package_manager(row.package)):
+        return False
+    return any(
+        row.package not in one.pins.holds
+        and (row.scope == "guest" or left_alone.exclusion_of(one.target.guest, now) is None)
+        and one.target.agent is not None
+        and _takes_pins(tx, one.target.agent, one.target.guest, one.system)
+        for one in _under(tx, row)
+    )
+
+
+def _under(tx: Tx, row: HeldPackage) -> list[Subject]:
+    known = tx.found(("hold subjects", row.team_id), lambda: subjects(tx, row.team_id))
+    return [one for one in known if row.object in one.objects.get(row.scope, ())]
+
+
+def _takes_pins(tx: Tx, agent: Agent, guest: Guest | GuestSummary | None, system: str) -> bool:
+    return script_for([system])[0] == "apt" and policies.allows_downgrades(tx, agent, guest.vmid if guest else None)
 
 
 def _objects(agent: Agent | None, guest: Guest | GuestSummary | None) -> dict[str, set[str]]:

@@ -197,6 +197,7 @@ def of_user(tx: Tx, row: HeldPackage, now: datetime, reached: hold_admin.Reach |
         release_command=_command(row.id) if shown.active else "",
         pinned=bool(pinned) and not unpinned,
         unpinned_on=join_names(unpinned) if pinned else "",
+        pin_pending=shown.active and hold_pins.is_pending(tx, row, now),
     )
 
 

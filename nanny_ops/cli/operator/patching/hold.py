@@ -40,6 +40,9 @@ from nanny_ops.protocol.text.clock import now, stamp
 #: Holds that agree in these differ only in their reason or their end.
 SUBJECT = attrgetter("team_id", "package", "version", "scope", "tag", "agent_id", "guest_id")
 PLACE = attrgetter("scope", "tag", "agent_id", "guest_id")
+BEING_PINNED = (
+    "It is being pinned in apt, so that unattended-upgrades obeys it too; 'nanny-ops hold list' shows the progress."
+)
 
 
 class HoldGroup(NounGroup):
@@ -227,6 +230,8 @@ def add(
         where = f"on {agent or guest}" if agent or guest else f"on all with the tag {tag}" if tag else "everywhere"
         end = f"until {moment(created.expires_at)} UTC" if created.expires_at else "until 'nanny-ops hold remove'"
         print(printable(f"{created.package} stays at its version {where}, {end}."), file=sys.stderr)
+        if created.pin_pending:
+            typer.echo(BEING_PINNED, err=True)
         for hold in longer:
             still = f"After that, another hold of {hold.package} still keeps it ({hold.reason})"
             typer.echo(printable(f"{still}; to release that, run: nanny-ops hold remove {hold.id}"), err=True)

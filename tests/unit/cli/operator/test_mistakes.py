@@ -14,8 +14,9 @@ from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
-from nanny_ops.control.accounts.store import audit_store
+from nanny_ops.control.accounts.store import audit_store, user_store
 from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import Conflict, NannyError, NotFound, ValidationFailed
 from nanny_ops.protocol.prune import KeptSnapshot, Pruning
@@ -283,6 +284,17 @@ def test_a_new_hold_is_confirmed_in_a_sentence_beside_its_id(run: Run) -> None:
     done = run("hold add nginx --guest web1 --reason frozen")
     assert done.stdout.startswith("exception-")
     assert "nginx stays at its version on web1, until 'nanny-ops hold remove'." in done.stderr
+
+
+def test_a_new_hold_says_that_it_is_being_pinned_only_where_it_is(run: Run, fleet: Any) -> None:
+    control = fleet.app.state.control
+    control.database.write_now(lambda tx: user_store.change(tx, user_store.by_email(tx, EMAIL).id, is_admin=True))
+    assert "pinned" not in run("hold add curl --guest web1 --reason unscanned").stderr
+    now, body = control.clock(), {"system": {"id": "debian"}}
+    status = patch_status_store.PatchStatus("c1", "lxc:100", TEAM, now, "patch-0", "a1", now, "", body)
+    control.database.write_now(lambda tx: patch_status_store.put(tx, status))
+    assert "being pinned in apt" in run("hold add nginx --guest web1 --reason frozen").stderr
+    assert "only nanny-ops (apt pin pending)" in run("hold list --wide").stdout
 
 
 def test_a_template_is_listed_as_a_template(run: Run) -> None:

@@ -25,6 +25,7 @@ from tests.unit.control.schedules.site import DAY
 
 pytestmark = pytest.mark.safeguard
 CART = {"cart": True}
+PENDING = "only nanny-ops (apt pin pending)"
 
 
 @pytest.fixture
@@ -51,7 +52,7 @@ def binds(sim: PackagedFleet, key: str) -> str:
 
 def test_a_hold_is_pinned_once_on_its_targets_until_it_is_released(sim: PackagedFleet) -> None:
     key = add(sim, scope="group", tag="web")
-    assert binds(sim, key) == "only nanny-ops"
+    assert binds(sim, key) == PENDING
     assert (swept(sim), binds(sim, key)) == ([CART, {}], "apt too")
     sim.check()
     sim.order("shop")
@@ -87,8 +88,8 @@ def test_no_task_is_placed_where_the_policy_forbids_pins(sim: PackagedFleet) -> 
     for node in ("pve1", "pve2"):
         policy = PolicyReport(file="policy.toml", downgrades=False)
         sim.database.write_now(partial(policies.ingest, agent=HostAgent(node, TEAM, node), report=policy, now=sim.now))
-    add(sim)
-    assert (swept(sim), sim.begun("unpin")) == ([{}, {}], [])
+    key = add(sim)
+    assert (swept(sim), sim.begun("unpin"), binds(sim, key)) == ([{}, {}], [], "only nanny-ops")
 
 
 def test_an_agent_that_ignores_holds_is_asked_again_only_after_its_update(sim: PackagedFleet) -> None:
@@ -97,7 +98,7 @@ def test_an_agent_that_ignores_holds_is_asked_again_only_after_its_update(sim: P
     swept(sim)
     sim.run(DAY)
     sim.check()
-    assert (swept(sim), sim.begun("unpin"), binds(sim, key)) == ([{}, {}], ["shop"], "only nanny-ops")
+    assert (swept(sim), sim.begun("unpin"), binds(sim, key)) == ([{}, {}], ["shop"], PENDING)
     sim.guests["shop"].takes_holds = True
     sim.database.write_now(partial(agent_store.change, agent_id=sim.machines["shop"].node, version="99.0.0"))
     assert swept(sim) == [CART, {}]
@@ -108,5 +109,5 @@ def test_a_pin_that_a_check_finds_missing_is_written_again(sim: PackagedFleet) -
     swept(sim)
     sim.guests["shop"].holds = {}
     sim.check()
-    assert binds(sim, key) == "only nanny-ops"
+    assert binds(sim, key) == PENDING
     assert swept(sim) == [CART, {}]
