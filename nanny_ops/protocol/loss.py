@@ -24,7 +24,7 @@ class LossRequest:
     #: As it would be sent, with its query: ``/api/teams/shop?purge=true``.
     path: Annotated[str, MaxLen(1024)]
     body: dict[str, Any] = field(default_factory=dict, repr=False)
-    #: Keep a copy of what can be brought back. ``undo`` of the losses names that copy, and works only then.
+    #: Keep a copy of what can be brought back. ``undo`` of the losses names that copy; otherwise it lists the copies.
     keep: bool = False
 
 

@@ -24,7 +24,7 @@ MAX_NAME = 255
 
 
 def id_of(tx: Tx, original: Original) -> str:
-    """Return the ID of a copy. It follows from the content, so a question can name it before the copy is kept."""
+    """Return the ID of a copy. It follows from the content, so a read can name it just before the copy is kept."""
     return hmac.digest(tx.seal, PURPOSE + msgspec.json.encode(original), "sha256").hex()[:12]
 
 

@@ -71,7 +71,8 @@ def of(context: Context) -> Forecast:
         losses = [_without_names(loss) for loss in losses]
     if original is None or not losses:
         return Forecast(losses)
-    undo = command("undo", copies.id_of(context.tx, original))
+    # A preview keeps no copy, and so names the command that lists the copies.
+    undo = command("undo", copies.id_of(context.tx, original)) if context.request.keep else command("undo")
     return Forecast([loss if loss.final or loss.undo else replace(loss, undo=undo) for loss in losses], original)
 
 

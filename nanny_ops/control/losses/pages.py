@@ -43,9 +43,10 @@ async def confirmation(visit: Visit) -> Response | None:
     asks = question is not None or any(loss.asks or loss.code not in IN_SIGHT for loss in losses)
     if asks and sent.get(ANSWER) != digest:
         listing = directory.LISTINGS.get(visit.request.scope["endpoint"])
+        label = sent.get("_label") or (listing.label if listing else "Continue")
         return visit.render(
             "confirmation.html",
-            label=sent.get("_label") or (listing.label if listing else "Continue"),
+            label=f"{label} {sent.get('_subject', '')}".strip(),
             lines=[*filter(None, [question]), *losing_acts.lines(losses)],
             address=console_view.address_of(visit.request),
             fields=[field for field in (await visit.request.form()).multi_items() if field[0] != ANSWER],

@@ -131,11 +131,11 @@ class LocalUsers:
         self, method: Literal["POST", "PUT", "PATCH", "DELETE"], path: str, **body: Any
     ) -> AbstractContextManager[None]:
         """Surround an act with the losses of the request to the API that does the same."""
-        request = LossRequest(method=method, path=f"/api/{path}", body=body)
+        request = LossRequest(method=method, path=f"/api/{path}", body=body, keep=not losses.IS_DRY_RUN.get())
 
         def describe(tx: Tx) -> list[Loss]:
             found = forecast.of(Context(tx, self.get_person(tx), self.settings, now(), request))
-            if found.original and not losses.IS_DRY_RUN.get():
+            if found.original and request.keep:
                 copies.keep(tx, found.original, now())
             return found.losses
 

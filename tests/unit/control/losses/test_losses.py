@@ -1,5 +1,6 @@
 """What the losses say, who may read them, and the way back."""
 
+import re
 from contextlib import redirect_stderr
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -136,7 +137,21 @@ def test_the_console_keeps_the_copy_after_the_yes(site: Site, console: TestClien
     asked = click(console, "/console/guests", "/console/notifications/me/remove")
     assert site.copies() == []
     confirmed(console, asked)
-    assert site.copies()[0]["id"] in question_of(asked)
+    assert [copy["name"] for copy in site.copies()] == ["me"]
+    assert question_of(asked).endswith("To undo: nanny-ops undo")
+
+
+def test_the_console_names_the_object_in_the_heading(site: Site, console: TestClient) -> None:
+    site.must(*WEEK, ME, "hold add vim --reason frozen")
+    for path, heading in {
+        "schedules/week": "Delete the schedule week?",
+        "notifications": "Remove the notification me?",
+        "holds": "Release the hold of vim?",
+    }.items():
+        page = console.get(f"/console/{path}").text
+        action, inner = re.search(r'(?s)action="([^"]*/(?:delete|remove))"(.*?)</form>', page).groups()
+        asked = console.post(action, data=dict(re.findall(r'hidden" name="(.*?)" value="(.*?)"', inner)))
+        assert heading in re.sub(r"<[^>]*>", "", asked.text)
 
 
 def test_one_click_removes_no_snapshot(site: Site, console: TestClient) -> None:
@@ -179,6 +194,11 @@ def test_a_request_without_a_route_is_refused(site: Site) -> None:
         ("POST", "/api/schedules/week/pause?until=", 200),
     ):
         assert site.api.post("/api/losses", json={"method": method, "path": path}).status_code == status, path
+
+
+def test_a_dry_run_names_no_copy(site: Site) -> None:
+    assert "To undo: nanny-ops undo\n" in site.must(ME, "notification remove me --dry-run").stderr
+    assert site.copies() == []
 
 
 def test_an_undo_by_name_is_told_the_id(site: Site) -> None:
@@ -378,7 +398,8 @@ def test_the_console_asks_with_the_lines_of_the_command(
     site.must(*WEEK, ME)
     asked = question_of(click(console, "/console/guests", f"/console/{action}", **fields))
     assert asked
-    assert asked == " ".join(site.must(line).stderr.splitlines())
+    told = " ".join(site.must(line).stderr.splitlines())
+    assert asked == re.sub(r"(?<=nanny-ops undo) \w+", "", told)  # the copy exists only after the act
 
 
 def test_a_restore_names_the_database_that_it_replaces(
