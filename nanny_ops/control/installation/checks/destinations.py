@@ -17,6 +17,8 @@ from nanny_ops.protocol.text.plural import counted
 PAGE = "/console/notifications"
 #: How long after it was queued a lost message is a problem; it may have been retried for a day.
 LOST_FOR = timedelta(days=3)
+#: Stands for a refused recipient, so that a pasted command cannot keep it.
+ADDRESS = "ADDRESS"
 
 
 def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
@@ -51,7 +53,11 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
 
 def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
     name = printed_command.quote(target.name)
-    verb = "retry" if notification_store.has_unsent(tx, target, now) else "test"
+    # An e-mail that only some recipients have got counts as sent for the target, but has failed.
+    has_missed = target.refused and notification_store.page(tx, target.id, 1, 0, "failed")[1]
+    verb = "retry" if has_missed or notification_store.has_unsent(tx, target, now) else "test"
+    options = _options(tx, target)
+    how = f" with the correct address in place of {ADDRESS}" if target.refused and account_of(tx, target) else ""
     failure = f"does not reach {', '.join(target.refused)}" if target.refused else "cannot deliver its messages"
     return Problem(
         code="destination_fails",
@@ -59,7 +65,7 @@ def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
         tone="bad",
         title=f"Notification {target.name} {failure}",
         cause=target.last_error,
-        advice=f"To correct it, run 'nanny-ops notification change {name} {_options(tx, target)}'. "
+        advice=f"To correct it, run 'nanny-ops notification change {name} {options}'{how}. "
         f"Then run 'nanny-ops notification {verb} {name}'.",
         path=f"{PAGE}/{target.id}",
         announce_after=AFTER_A_REBOOT,
@@ -86,7 +92,8 @@ def _options(tx: Tx, target: Target) -> str:
     account = account_of(tx, target)
     if account is None:
         return "--url-file -"
-    words = ["--mail", account.recipients.replace(" ", ""), "--server", account.server, "--security", account.security]
+    recipients = [ADDRESS if one in target.refused else one for one in account.recipients.replace(" ", "").split(",")]
+    words = ["--mail", ",".join(recipients), "--server", account.server, "--security", account.security]
     if account.sender:
         words += ["--from", account.sender]
     if account.user:  # some providers take an API key as the user

@@ -14,7 +14,7 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.protocol.agents.version import MIN_AGENT_TEXT
-from tests.support import run_tasks
+from tests.support import run_tasks, typed_command
 from tests.unit.control.fleet.site import TEAM
 from tests.unit.control.installation.conftest import Forgotten
 
@@ -156,6 +156,16 @@ def test_the_command_for_a_new_mail_password_keeps_the_account(home: Forgotten) 
     home.database.write_now(lambda tx: notification_target.record_test(tx, key, "Refused.", home.now))
     home.follow("destination_fails", "notification change", "new")
     assert url() == before.replace(":old@", ":new@") != before
+
+
+def test_the_command_for_a_refused_recipient_needs_the_correct_address(home: Forgotten) -> None:
+    home.run("notification add me --mail a@example.com,b@example.com --server 127.0.0.1:9")
+    key = home.api.get("/api/notifications/me").json()["id"]
+    home.database.write_now(lambda tx: notification_target.record_test(tx, key, "No.", home.now, ["b@example.com"]))
+    (line,) = re.findall(r"'nanny-ops (notification change [^']*)'", home.problems()["destination_fails"].detail)
+    assert typed_command.typed(line, "").exit_code != 0
+    home.run(line.replace("ADDRESS", "c@example.com"))
+    assert home.api.get("/api/notifications/me").json()["recipients"] == ["a@example.com", "c@example.com"]
 
 
 def test_a_forgotten_pause_and_a_report_for_nobody(home: Forgotten) -> None:
