@@ -49,7 +49,7 @@ def change(context: Context, key: str) -> Found:
     old = schedule_view.to_response(tx, row, context.now)
     yield originals.Schedule.read(tx, row.id)
     if new.changes.lines:
-        text = f"The earlier settings of the schedule {row.name} are replaced."
+        text = f"The settings of the schedule {row.name} are changed."
         yield Loss(code="settings", text=text, names=new.changes.lines, asks=False)
     yield from _safeguards(old, new)
     yield from _exclusions(new.changes.no_longer_excluded, dropped(old.policy.exclude, new.policy.exclude))

@@ -196,6 +196,12 @@ def test_a_request_without_a_route_is_refused(site: Site) -> None:
         assert site.api.post("/api/losses", json={"method": method, "path": path}).status_code == status, path
 
 
+def test_a_further_exclusion_is_not_called_a_replacement(site: Site) -> None:
+    done = site.must("schedule add web sat 02:00", "schedule change web --exclude-guest web1")
+    assert "The settings of the schedule web are changed." in done.stderr
+    assert "replaced" not in done.stderr
+
+
 def test_a_dry_run_names_no_copy(site: Site) -> None:
     assert "To undo: nanny-ops undo\n" in site.must(ME, "notification remove me --dry-run").stderr
     assert site.copies() == []
