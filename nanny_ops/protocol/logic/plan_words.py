@@ -70,7 +70,7 @@ def brief(plan: RolloutPlan) -> list[str]:
 def outline(plan: RolloutPlan) -> list[str]:
     """Return the updates and snapshots of a plan that somebody is asked to confirm, and whether a reboot may follow."""
     targets = _targets(plan)
-    lines = [f"To patch: {_names(targets, 'no updates at present')}.", *planned_snapshots(plan)]
+    lines = [f"To patch: {_names(targets, 'no updates at the last scan')}.", *planned_snapshots(plan)]
     if plan.request.reboot != "never":
         lines.append(_reboots(plan.request, targets))
     return lines
@@ -168,7 +168,7 @@ def _ring_targets(plan: RolloutPlan, ring: PlannedRing) -> str:
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
     how = ", as the canary" if why else f", {pace(ring)}" if size > ring.concurrency else ""
     waits = plan.request.min_age_hours and plan.request.policy.mode == "apply"
-    none = "no updates that are old enough" if waits else "no updates at present"
+    none = "no updates that are old enough" if waits else "no updates at the last scan"
     sentences = []
     if due := [target for target in ring.targets if not target.is_left_out]:
         sentences.append(f"{done}{place}{how}: {_names(due, none)}.")

@@ -81,7 +81,7 @@ def test_guests_without_updates_share_one_remark(run: Run, fleet: TestClient) ->
         dry = fleet.post("/api/patches", json={"agent_id": "a1", "vmid": vmid, "mode": "dry-run"}).json()["id"]
         Reporter(fleet).finish(dry)
     assert (
-        "To patch: wiki and files, with no updates at present."
+        "To patch: wiki and files, with no updates at the last scan."
         in run("add sat 02:00 --guest 110,111 --ring 100%").stdout
     )
 
