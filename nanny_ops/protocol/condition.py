@@ -21,9 +21,11 @@ WORDS: dict[ConditionState, str] = {
     "regressed": "has a regression",
 }
 #: The fields of a brief story that no view folds away.
-_IN_BRIEF: tuple[FieldName, ...] = ("status", "failure", "data_loss", "action")
+_IN_BRIEF: tuple[FieldName, ...] = ("status", "failure", "data_loss", "kept_state", "action")
 #: The fields of a record that ``Story.notes`` holds.
-_IN_NOTES: tuple[FieldName, ...] = ("installed", "downgraded", "pending", "restarted", "safeguards", "note")
+_IN_NOTES: tuple[FieldName, ...] = (
+    "repair", "installed", "downgraded", "pending", "restarted", "safeguards", "kept_state", "note",
+)  # fmt: skip
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -146,8 +148,9 @@ class Story:
         return ResultRecord(fields=[one for one in self.as_record().fields if one not in shown])
 
     def heading(self, condition: Condition) -> str:
-        """Return the words above the story: the health status, or else the last rollback or the search."""
-        if condition.needs_attention or condition.has_failure or not (self.lost_data or self.search_id):
+        """Return the words above the story: the health status, or else the last remedy or the search."""
+        has_event = self.lost_data or self.search_id or self.as_record().values("repair")
+        if condition.needs_attention or condition.has_failure or not has_event:
             return condition.words
         return self.as_record().headline or "rolled back"
 

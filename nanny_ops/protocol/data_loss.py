@@ -1,9 +1,11 @@
-"""The values of the field Data loss: which changes the rollbacks of a guest discarded."""
+"""The fields Data loss, Kept state and Recovery: which changes a rollback discarded, and where they still are."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
+from nanny_ops.protocol import kept_state, result_record
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import local_times
 from nanny_ops.protocol.text.clock import parse_reported
@@ -16,7 +18,9 @@ UNCERTAIN = f"unknown: if the rollback restored the disks, {UNTIMED}"
 #: The words of the action for a guest on which nanny-ops saw incoming data.
 RECEIVED = "received data in the discarded period"
 #: The action for any other guest, since nanny-ops cannot see every kind of incoming data.
-_CHECK = "check whether the guest received data during that time, and enter that data again"
+_CHECK = "check whether the guest received data during that time"
+_RECOVER = "copy any missing data from the kept state"
+_METHODS = {"snapshot": "snapshot", "stream": "ZFS stream", "backup": "backup"}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -48,11 +52,45 @@ def describe(known: Sequence[Period], rollbacks: int, seconds: int | None) -> li
 
 
 def with_action(record: ResultRecord) -> ResultRecord:
-    """Return a record whose first action is the one for its data loss, if it has any."""
+    """Return a record whose first actions are those for its data loss, if it has any."""
     if not record.values("data_loss"):
         return record
     actions = record.values("action")
-    return record.replacing(action=[next((one for one in actions if RECEIVED in one), _CHECK), *actions])
+    check = next((one for one in actions if RECEIVED in one), _CHECK)
+    return record.replacing(action=[check, _RECOVER if record.values("kept_state") else None, *actions])
+
+
+def part_of(record: ResultRecord) -> ResultRecord:
+    """Return the fields of a record that are about discarded data; none if it has lost no data."""
+    return (
+        record.only("data_loss", "kept_state", "recovery").replacing("")
+        if record.values("data_loss")
+        else ResultRecord()
+    )
+
+
+def kept(states: Sequence[KeptState], to_open: Collection[kept_state.Change] = ("rollback",)) -> ResultRecord:
+    """Return where some states are kept, and the commands for those from before the changes ``to_open``."""
+    commands = [line for one in states if one.before in to_open for line in _recovery(one)]
+    return result_record.of(kept_state=[_where(one) for one in states], recovery=commands)
+
+
+def _where(state: KeptState) -> str:
+    made_at = parse_reported(state.made_at)
+    end = f"until {local_times.moment(made_at + kept_state.LIFETIME)}" if made_at else f"for {kept_state.DAYS} days"
+    return f"{_METHODS[state.method]} {state.name} has the state from before the {state.before}, {end}"
+
+
+def _recovery(state: KeptState) -> list[str]:
+    """Return the commands with shell comments, so that a line can be pasted together with its comment."""
+    if not state.open_command:
+        return []
+    return [
+        f"# as root on {state.node or 'the node'}: show the files from before the {state.before} in {state.folder}",
+        state.open_command,
+        f"# after copying the files, close {state.folder}",
+        state.close_command,
+    ]
 
 
 def _without_times(rollbacks: int, seconds: int | None) -> str:

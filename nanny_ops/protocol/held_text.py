@@ -46,15 +46,15 @@ def until(names: Iterable[str]) -> str:
 
 
 def held(faulty: Iterable[Version], candidates: Iterable[Version] = ()) -> list[str]:
-    """Return a value for each reason of a hold; ``candidates`` are versions that the search has not tested yet."""
+    """Return a value for each reason of a hold; ``candidates`` are versions of which any may be the faulty one."""
     groups: dict[str, list[Version]] = {}
     for version in faulty:
         groups.setdefault(until([version[0]]), []).append(version)
-    groups["until the faulty update is found"] = list(candidates)
+    groups["until the faulty update is found, or a newer version is available"] = list(candidates)
     return [f"{describe(versions)}, {end}" for end, versions in groups.items() if versions]
 
 
 def held_by_proof(proofs: Mapping[Version, Proof]) -> list[str]:
-    """Return the values for the versions that a search left held."""
+    """Return the values for the versions that a run left held."""
     candidates = [version for version, proof in proofs.items() if proof == "undecided"]
     return held([version for version in proofs if version not in candidates], candidates)

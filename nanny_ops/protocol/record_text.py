@@ -12,10 +12,12 @@ LABEL_WIDTH = max(map(len, LABELS.values())) + 2
 #: Characters of a value in the short form.
 SHORT_VALUE = 160
 #: The fields that the short form keeps first.
-_MOST_IMPORTANT: tuple[FieldName, ...] = ("data_loss", "failure", "status", "action", "cause", "downgraded", "log")
+_MOST_IMPORTANT: tuple[FieldName, ...] = (
+    "data_loss", "failure", "status", "kept_state", "action", "cause", "repair", "downgraded", "log",
+)  # fmt: skip
 #: A cut period or instruction would mislead, so these are whole or absent. A safeguard may be a restore command
 #: with all that the command destroys.
-_NEVER_CUT: tuple[FieldName, ...] = ("data_loss", "action", "safeguards")
+_NEVER_CUT: tuple[FieldName, ...] = ("data_loss", "kept_state", "action", "safeguards")
 
 
 def lines(record: ResultRecord, width: int | None = None, indent: str = "") -> list[str]:
@@ -23,7 +25,8 @@ def lines(record: ResultRecord, width: int | None = None, indent: str = "") -> l
     margin = " " * (len(indent) + LABEL_WIDTH)
     found = []
     for one in record.fields:
-        parts = [part for value in one.values for line in value.splitlines() for part in _wrapped(line, width, margin)]
+        limit = None if one.name == "recovery" else width
+        parts = [part for value in one.values for line in value.splitlines() for part in _wrapped(line, limit, margin)]
         first = f"{indent}{one.label}: ".ljust(len(margin))
         found += [f"{margin if number else first}{part}" for number, part in enumerate(parts)]
     return found
@@ -38,7 +41,7 @@ def short(record: ResultRecord, limit: int) -> list[str]:
     """Return the most important labelled lines that fit in ``limit`` characters, in the usual order."""
     ranks: dict[str, int] = {name: rank for rank, name in enumerate(_MOST_IMPORTANT)}
     candidates: list[tuple[tuple[bool, int], int, str]] = []
-    for one in record.fields:
+    for one in record.replacing(recovery=None).fields:  # a part of those commands would be of no use
         for number, value in enumerate(one.values):
             text = " ".join(value.splitlines())
             line = f"{one.label}: {text if one.name in _NEVER_CUT else shortened(text, SHORT_VALUE)}"
@@ -55,8 +58,15 @@ def short(record: ResultRecord, limit: int) -> list[str]:
 
 def converted(record: ResultRecord, convert: Callable[[str], str]) -> ResultRecord:
     """Return the record with each text converted, for example to local times or without control characters."""
-    fields = [replace(one, values=[convert(value) for value in one.values]) for one in record.fields]
+    fields = [
+        replace(one, values=list(map(_printable if one.name == "recovery" else convert, one.values)))
+        for one in record.fields
+    ]
     return ResultRecord(headline=convert(record.headline), fields=fields)
+
+
+def _printable(command: str) -> str:
+    return "".join(one if one.isprintable() else "\N{REPLACEMENT CHARACTER}" for one in command)
 
 
 def _wrapped(line: str, width: int | None, margin: str) -> list[str]:

@@ -35,6 +35,8 @@ class Remedies:
     #: The last choice: ``bisect`` or ``none`` after a repair by downgrades, else ``roll_back`` or ``alert``.
     last: Word = ""
     reason: Word = ""
+    #: With ``alert``: a sentence on why the state cannot be kept, or on the shared volume.
+    obstacle: Annotated[str, MaxLen(4096)] = ""
     #: The first sign that an update has migrated data, or that a downgrade has destroyed some; empty without one.
     migration: Annotated[str, MaxLen(4096)] = ""
     #: The updated packages whose downgrade was possible, and that showed no such sign.

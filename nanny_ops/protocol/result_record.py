@@ -13,6 +13,7 @@ FieldName = Literal[
     "failure",
     "log",
     "cause",
+    "repair",
     "installed",
     "downgraded",
     "held",
@@ -20,9 +21,11 @@ FieldName = Literal[
     "restarted",
     "safeguards",
     "data_loss",
+    "kept_state",
     "note",
     "planned",
     "action",
+    "recovery",
 ]
 #: The label of each field, in the order of display.
 LABELS: dict[FieldName, str] = {
@@ -30,6 +33,7 @@ LABELS: dict[FieldName, str] = {
     "failure": "Failure",
     "log": "Log",
     "cause": "Cause",
+    "repair": "Repair",
     "installed": "Installed",
     "downgraded": "Downgraded",
     "held": "Held",
@@ -37,9 +41,11 @@ LABELS: dict[FieldName, str] = {
     "restarted": "Restarted",
     "safeguards": "Safeguards",
     "data_loss": "Data loss",
+    "kept_state": "Kept state",
     "note": "Note",
     "planned": "Planned",
     "action": "Action",
+    "recovery": "Recovery",
 }
 #: One fact, or several. Empty values are omitted.
 Values = str | None | Iterable[str | None]
@@ -56,6 +62,8 @@ class Facts(TypedDict, total=False):
     log: Values
     #: The faulty or suspected update, and whether it is confirmed.
     cause: Values
+    #: Which remedy fixed the failure, or why one was not used; and which data was compared.
+    repair: Values
     installed: Values
     downgraded: Values
     #: The versions that later patches skip, and until when.
@@ -68,11 +76,15 @@ class Facts(TypedDict, total=False):
     safeguards: Values
     #: The periods whose changes a rollback discarded.
     data_loss: Values
+    #: Where the state from before a rollback or a downgrade is kept, and until when.
+    kept_state: Values
     note: Values
     #: What nanny-ops does next without the admin.
     planned: Values
     #: What the admin should do. The console turns its commands into buttons, so it must not quote text from a guest.
     action: Values
+    #: The commands that open and close a kept state, each after a comment. They are never wrapped, cut or converted.
+    recovery: Values
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,6 +3,9 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
+from nanny_ops.protocol.kept_state import KeptState
+from nanny_ops.protocol.repair import Repair
+
 #: ``failed``: it broke the clone, or the guest was rolled back. ``repaired``: dpkg refused a package, and the others
 #: are installed. ``loss_stays``: the rollback did not end the symptom. ``inconclusive``: any other end.
 TryResult = Literal["passed", "failed", "repaired", "loss_stays", "inconclusive"]
@@ -37,6 +40,9 @@ class Try:
     discarded_seconds: int | None = None
     #: The time of that snapshot in UTC; null if unknown.
     discarded_from: str | None = None
+    #: As in its verdict.
+    repair: Repair | None = None
+    kept_states: list[KeptState] = field(default_factory=list)
 
     @property
     def is_rolled_back(self) -> bool:

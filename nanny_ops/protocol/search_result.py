@@ -1,4 +1,4 @@
-"""The result record of a search: what its test installations found, installed, held and discarded."""
+"""The result record of several patches of one guest in one run: what they installed, held and discarded."""
 
 from nanny_ops.protocol import data_loss, held_text, result_record
 from nanny_ops.protocol.result_record import ResultRecord
@@ -14,23 +14,24 @@ _IN_HEADLINE = 2
 
 
 def of(search: SearchRecord) -> ResultRecord:
-    """Return the record of a search, without the failure that started the search."""
+    """Return the record of the patches, without their first failure."""
     proofs = {(one.name, one.version): one.proof for one in search.held}
     has_loss = any(one.result == "loss_stays" for one in search.tries)
     is_cleared = not search.held and search.stop == "done" and bool(search.kept) and not has_loss
-    is_final = search.is_final or search.stop == "given_up"
-    return result_record.of(
+    found = result_record.of(
         headline(search),
         cause="not found: the failure did not recur, so no update is held" if is_cleared else held_text.causes(proofs),
         installed=counted(search.installed, "other update" if search.held else "update") if search.kept else None,
-        held=held_text.held(proofs) if is_final else held_text.held_by_proof(proofs),
+        held=held_text.held_by_proof(proofs),
         data_loss=discarded(search),
         note=why_stopped(search),
     )
+    repairs = [one.repair.record() for one in search.tries if one.repair and one.is_rolled_back]
+    return result_record.merged(found, *repairs)
 
 
 def headline(search: SearchRecord) -> str:
-    """Return how a search began and ended, such as ``rolled back, then updated without demo-shop``."""
+    """Return how the patches began and ended, such as ``rolled back, then updated without demo-shop``."""
     names = first_of([spelled_out(one.name) for one in search.held], _IN_HEADLINE)
     updated = f"updated without {names}" if names else "updated"
     if search.rollbacks:
@@ -47,5 +48,5 @@ def discarded(search: SearchRecord) -> list[str]:
 
 
 def why_stopped(search: SearchRecord) -> list[str]:
-    """Return why a search ended before its result; empty if it is complete or still runs."""
+    """Return why no further patch followed; empty if none was needed, or one still runs."""
     return [phrases.value(text) for text in (STOPS.get(search.stop, ""), search.detail) if text]

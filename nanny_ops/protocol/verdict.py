@@ -9,8 +9,10 @@ from typing import Literal, NamedTuple, cast, get_args
 
 from nanny_ops.protocol import data_loss, held_text, record_text, result_record, search_result
 from nanny_ops.protocol.agents.kernels import UNPIN, pin_command
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.pve import pending_changes
+from nanny_ops.protocol.repair import Repair
 from nanny_ops.protocol.result_record import Facts, FieldName, ResultRecord
 from nanny_ops.protocol.search import SearchRecord
 from nanny_ops.protocol.text import phrases
@@ -407,7 +409,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "warning",
         "repaired by a downgrade",
         "downgraded",
-        "a faulty update was downgraded because a rollback was not possible; all data was kept",
+        "the failure ended after a downgrade",
     ),
     "rolled_back_first": _code(
         "warning", "retried after a rollback", "note", "the first patch of this run was rolled back"
@@ -422,7 +424,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "a package failed to install in the first patch of this run",
     ),
     "search_resumed": _code(
-        "warning", "tested again after an earlier failure", "note", "this run continued the search for a faulty update"
+        "warning", "patched again after an earlier failure", "note", "this run followed a failed patch"
     ),
     "loss_stays": _code(
         "warning",
@@ -493,7 +495,7 @@ _TOLD_BY_BREAKAGE = frozenset(
 #: Codes of a target that has had tries after a failure.
 SEARCHED = ("rolled_back_first", "clone_broke_first", "repaired_first", "search_resumed", "loss_stays")
 #: The fields that a summary keeps.
-MAIN_FIELDS: tuple[FieldName, ...] = ("status", "failure", "log", "cause", "held", "data_loss")
+MAIN_FIELDS: tuple[FieldName, ...] = ("status", "failure", "log", "cause", "repair", "held", "data_loss", "kept_state")
 #: Codes of a guest that was rolled back.
 _AFTER_ROLLBACK = (Outcome.ROLLED_BACK, "rolled_back_first", "loss_stays")
 #: How certain it is that a package broke a target, by the reason for the suspicion.
@@ -628,6 +630,10 @@ class TargetVerdict:
     search: SearchRecord | None = None
     #: The time of the snapshot in UTC, from which ``discarded_seconds`` count; null if unknown.
     discarded_from: str | None = None
+    #: The remedies for a guest that the patch has broken; null if none was considered.
+    repair: Repair | None = None
+    #: The states that were kept before its downgrades and its rollback, oldest first.
+    kept_states: list[KeptState] = field(default_factory=list)
 
     @property
     def tone(self) -> Tone:
@@ -643,6 +649,11 @@ class TargetVerdict:
     def is_restored(self) -> bool:
         """Return whether a rollback has ended what its patch broke."""
         return self.reason(Outcome.ROLLED_BACK) is not None and self.level not in DOWN and not self.has_lasting_loss
+
+    @property
+    def is_repaired(self) -> bool:
+        """Return whether downgrades have ended what its patch broke, and nothing has failed since."""
+        return self.repair is not None and self.repair.has_worked and self.level not in DOWN
 
     @property
     def may_go_back(self) -> bool:
@@ -687,10 +698,17 @@ class TargetVerdict:
             record = record.replacing(status=["health unknown", *record.values("status")])
         if self.search is not None and self.search.is_search:
             found = search_result.of(self.search)
-            if found.values("cause"):  # test installations are better evidence than the node's suspicion
+            if found.values("cause"):  # it covers all patches of the run
                 record = record.replacing(cause=None)
             record = result_record.merged(record, self._of_first_failure(self.search), found)
-        return record.replacing(data_loss=self.discarded())
+        return result_record.merged(record, self._of_repair(), self.kept()).replacing(data_loss=self.discarded())
+
+    def kept(self, *, in_full: bool = False) -> ResultRecord:
+        """Return its kept states. Unless ``in_full``, only a state that may have missing data comes with commands."""
+        earlier = self.search.tries if self.search else []
+        states = dict.fromkeys([*(state for one in earlier for state in one.kept_states), *self.kept_states])
+        is_doubtful = any(one.doubts_data for one in (*(one.repair for one in earlier), self.repair) if one)
+        return data_loss.kept([*states], ("rollback", "downgrade") if in_full or is_doubtful else ("rollback",))
 
     def discarded(self) -> list[str]:
         """Return the values of Data loss; a guest that was rolled back has at least one."""
@@ -734,6 +752,8 @@ class TargetVerdict:
                 found += [one for one in actions if _ROLL_BACK not in one] or ["check and repair the system"]
             elif not (advises == "order" and is_shown):
                 found += actions
+        if self.may_go_back and self.repair and self.repair.before_rollback and not self.reason("serves_storage"):
+            found.append(self.repair.before_rollback)
         if self.may_go_back and snapshot and not (lacks_snapshot or names_rollback):
             found.insert(1, _OR_ROLL_BACK)
         elif self.may_go_back and self.reason("restorable"):
@@ -788,6 +808,8 @@ class TargetVerdict:
         first, search = self.reasons[0], self.search
         if search is not None and search.is_search and first.code in (*SEARCHED, Outcome.ROLLED_BACK):
             return search_result.headline(search)
+        if self.repair is not None and self.is_repaired and self.level in PASSED:
+            return self.repair.headline
         if first.code == Outcome.ROLLED_BACK:
             return search_result.ROLLED_BACK
         if first.code not in (*_AFTER_ROLLBACK, Outcome.ROLLBACK_FAILED) and self.discarded():
@@ -798,18 +820,27 @@ class TargetVerdict:
         """Return the record of a reason without what the ``earlier`` record or the search states."""
         if reason.code in SEARCHED and self.search is not None:
             return replace(reason, detail="").record() if reason.code == "loss_stays" else None
+        if reason.code == "downgraded" and self.repair is not None:
+            return None
         reason = self._without_repetition(reason)
         detail = phrases.value(reason.detail).casefold()
         if any(detail in value.casefold() for one in earlier.fields for value in one.values):
             reason = replace(reason, detail="", names=[name for name in reason.names if name not in reason.detail])
         return reason.record()
 
+    def _of_repair(self) -> ResultRecord | None:
+        if (repair := self.repair) is None:
+            return None
+        ended = Breakage(what=repair.symptom, subject=repair.log_source, line=repair.log_line).record()
+        failures = [f"before the downgrade: {one}" for one in ended.values("failure")]
+        return result_record.merged(ended.replacing(failure=failures), repair.record())
+
     def _without_repetition(self, reason: VerdictReason) -> VerdictReason:
         is_repeated = reason.code in _TOLD_BY_BREAKAGE and self.breakage is not None and bool(self.breakage.what)
         return VerdictReason(code=reason.code) if is_repeated else reason
 
     def _of_first_failure(self, search: SearchRecord) -> ResultRecord | None:
-        """Return the failure that started a search, unless the last patch has a failure of its own."""
+        """Return the first failure of its run, unless the last patch has a failure of its own."""
         if self.breakage is not None:
             return None
         first = Breakage(what="\n".join(search.symptom), subject=search.log_source, line=search.log_line)

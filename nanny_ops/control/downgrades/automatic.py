@@ -4,7 +4,6 @@ Two results are known at the start: the guest failed with all updates, and works
 check of the patch.
 """
 
-import uuid
 from dataclasses import replace
 from datetime import datetime
 
@@ -19,7 +18,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import failure_history, recent_updates
+from nanny_ops.control.patching.failure import failure_history, recent_updates, searches
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import SearchStep
@@ -52,7 +51,7 @@ def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | Non
     is_delayed = patch.id != order.id or terms.bake_seconds > 0
     progress = _start(report, failure_history.at(tx, place).units, is_delayed=is_delayed)
     search = downgrade_kind.KIND.build(order.team_id, msgspec.to_builtins(spec), order.created_by, now)
-    search = lifecycle.create(tx, replace(search, id=_search_id(order), result=msgspec.to_builtins(progress)))
+    search = lifecycle.create(tx, replace(search, id=searches.id_after(order.id), result=msgspec.to_builtins(progress)))
     wakeup_store.add(tx, search, now)
     recent_updates.remember_search(tx, place, search.id)
     return search
@@ -60,11 +59,7 @@ def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | Non
 
 def search_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:
     """Return the search that has followed a task; None without one."""
-    return order_store.find(tx, _search_id(order))
-
-
-def _search_id(order: StoredOrder) -> str:
-    return f"{downgrade_kind.KIND.name}-{uuid.uuid5(uuid.NAMESPACE_URL, order.id)}"
+    return order_store.find(tx, searches.id_after(order.id))
 
 
 def _needs_search(order: StoredOrder, report: PatchReport) -> bool:

@@ -9,16 +9,17 @@ from nanny_ops.control.guest_state import store
 from nanny_ops.control.guest_state.attempt import Attempt
 from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.protocol.result_record import ResultRecord
 
 #: Long enough for an admin who opens the overview once a week.
 SHOWN_FOR = timedelta(days=7)
 
 
 class Loss(NamedTuple):
-    """An attempt with its values of Data loss."""
+    """An attempt with the periods that it has discarded, and the states that it has kept."""
 
     attempt: Attempt
-    values: list[str]
+    record: ResultRecord
 
 
 def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
@@ -29,8 +30,8 @@ def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
     of_orders = store.order_verdicts(tx, recent)
     found = defaultdict[str, list[Loss]](list)
     for one in recent.values():
-        # That of a rollout also has the test installations, and a rollback after the reboot.
+        # That of a rollout also has its earlier patches, and a rollback after the reboot.
         stored = of_targets.get((one.parent_id, *one.machine.place)) or of_orders.get(one.order_id)
-        if stored and (values := patch_verdict.read(stored).discarded()):
-            found[one.machine.id].append(Loss(one, values))
+        if stored and (values := (verdict := patch_verdict.read(stored)).discarded()):
+            found[one.machine.id].append(Loss(one, verdict.kept().adding(data_loss=values)))
     return found

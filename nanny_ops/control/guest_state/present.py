@@ -160,9 +160,9 @@ def _with_losses(state: State | None, losses: Sequence[Loss]) -> State:
             at=last.at,
             causes=frozenset(),
         )
-    values = [value for loss in losses if _event(loss.attempt) not in state.causes for value in loss.values]
-    record = result_record.merged(result_record.of(data_loss=values), state.record)
-    if values and not state.record.values("action"):
+    earlier = [loss.record for loss in losses if _event(loss.attempt) not in state.causes]
+    record = result_record.merged(*earlier, state.record)
+    if earlier and not state.record.values("action"):
         record = data_loss.with_action(record)
     return replace(state, record=record, causes=state.causes | {_event(loss.attempt) for loss in losses})
 
@@ -211,7 +211,7 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     if (own.state == "regressed" or today.is_urgent) and last.tone == "bad":
         state = replace(state.including(last), tone="bad")
     elif not state.record.values("data_loss"):
-        state = replace(state, record=state.record.adding(data_loss=last.record.values("data_loss")))
+        state = replace(state, record=result_record.merged(state.record, data_loss.part_of(last.record)))
     return replace(state, parent_id=last.parent_id, fixes=last.fixes)
 
 
@@ -219,7 +219,7 @@ def _of_search(machine: Machine, today: TargetStory, told: Story, search: Runnin
     """Return the item of a machine on which a search is running. The actions of ``last`` would disturb the search."""
     record = told.as_record()
     if last is not None and not record.values("data_loss"):
-        record = record.adding(data_loss=last.record.values("data_loss"))
+        record = result_record.merged(record, data_loss.part_of(last.record))
     return State(
         machine=machine,
         tone="bad" if today.condition.needs_attention else "warn",

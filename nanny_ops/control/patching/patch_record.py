@@ -8,11 +8,11 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import next_steps, patch_story, pinned_fixes
+from nanny_ops.control.patching.failure import downgrade_repair, next_steps, patch_story, pinned_fixes
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.patch_scripts.distribution import script_for
-from nanny_ops.protocol import data_loss
+from nanny_ops.protocol import data_loss, result_record
 from nanny_ops.protocol.logic import patch_description
 from nanny_ops.protocol.logic.patch_description import Patch
 from nanny_ops.protocol.logic.patch_facts import Packages
@@ -27,10 +27,10 @@ WRONG_GUESS = "the operating system of this VM is now known; start the task agai
 def of(tx: Tx, order: StoredOrder, verdict: TargetVerdict | None = None, *, is_shown: bool = False) -> ResultRecord:
     """Return the record of a patch task.
 
-    ``verdict`` is that of its target in a rollout, which also covers the reboot, the rollback and the test
-    installations. With ``is_shown`` the reader already sees the task, so no action refers to it.
+    ``verdict`` is that of its target in a rollout, which also covers the reboot, the remedies and the later
+    patches. With ``is_shown`` the reader already sees the task, so no action refers to it.
     """
-    verdict = verdict or patch_verdict.of(order)
+    verdict = downgrade_repair.after_bisection(tx, verdict or patch_verdict.of(order))
     patch = _with_other_tasks(tx, order, verdict)
     if patch.rebooted_since:
         verdict = verdict.without("reboot_required", "restart_required")
@@ -41,7 +41,7 @@ def of(tx: Tx, order: StoredOrder, verdict: TargetVerdict | None = None, *, is_s
         details = details.adding(status="the health check passed after the rollback")
     if verdict.is_restored and patch.task == "update" and not next_steps.is_superseded(tx, order):
         details = details.adding(pending=patch_story.undone_fixes(Packages.of(patch.changes).security))
-    details = data_loss.with_action(details)
+    details = data_loss.with_action(result_record.merged(details, verdict.kept(in_full=is_shown)))
     record = patch_description.record(patch, verdict, details.adding(note=patch_story.sequel(tx, order, verdict)))
     if pins := patch.report.pins:
         record = record.adding(note=pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), pins))
@@ -69,7 +69,7 @@ def _passed_after_rollback(report: PatchReport, verdict: TargetVerdict) -> bool:
 
 
 def _with_other_tasks(tx: Tx, order: StoredOrder, verdict: TargetVerdict) -> Patch:
-    """Return a patch with its reboot, and with the other test installations that its guest kept."""
+    """Return a patch with its reboot, and with the other patches of its run that its guest kept."""
     ids = [one.order_id for one in (verdict.search.kept if verdict.search else ()) if one.order_id != order.id]
     found = order_store.get_many(tx, ids) if ids else {}
     kept = [found[key] for key in ids if key in found]

@@ -15,7 +15,7 @@ from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: The keys among a target's orders that a verdict depends on.
-STEPS = ("patch", "reboot", "probe", "rollback", "recheck")
+STEPS = ("patch", "reboot", "probe", "undo", "rollback", "recheck")
 
 
 def of(order: StoredOrder) -> TargetVerdict:

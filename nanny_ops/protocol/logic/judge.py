@@ -8,10 +8,13 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Literal, Protocol, Self
 
+import msgspec
+
 from nanny_ops.protocol.application import WHY_LEFT
-from nanny_ops.protocol.downgrade import old_versions
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.logic import health, not_running, order_end, step_end, trial_text
+from nanny_ops.protocol.logic.remedy import Reason, Remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -29,6 +32,8 @@ from nanny_ops.protocol.patch_report import (
     restored,
 )
 from nanny_ops.protocol.pve import pending_changes
+from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.repair import DowngradedUpdate, Repair
 from nanny_ops.protocol.text.clock import age_seconds, parse_reported, stamp_optional
 from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason
 
@@ -53,6 +58,10 @@ _UNLISTED = frozenset({Outcome.SCRIPT_FAILED, Outcome.BAD_OUTPUT, Outcome.ROLLBA
 
 class OrderRow(Protocol):
     """The columns of an order that a verdict depends on."""
+
+    @property
+    def id(self) -> str:
+        """Its ID."""
 
     @property
     def kind(self) -> str:
@@ -87,6 +96,7 @@ class OrderRow(Protocol):
 class OrderFacts:
     """What an order was asked to do, and how it has ended."""
 
+    id: str = ""
     status: str = Status.COMPLETED
     outcome: str = Outcome.OK
     reason: str = ""
@@ -106,12 +116,15 @@ class OrderFacts:
     report: PatchReport = field(default_factory=PatchReport)
     #: Of a node's reboot: the trial boot of its new kernel.
     trial: KernelTrial | None = None
+    #: What it has kept before a downgrade or a rollback.
+    kept_states: list[KeptState] = field(default_factory=list)
 
     @classmethod
     def of(cls, order: OrderRow, report: Mapping[str, Any] | None = None) -> Self:
         """Read a stored order with its stored report."""
         result = order.result or {}
         facts = cls(
+            id=order.id,
             status=order.status,
             outcome=order.outcome or (Outcome.OK if order.status == Status.COMPLETED else Outcome.UNKNOWN),
             reason=order.reason,
@@ -126,7 +139,13 @@ class OrderFacts:
             report=restored(report or {}),
             trial=KernelTrial(**result["trial"]) if result.get("trial") else None,
         )
-        return replace(facts, end=facts._name_end(order.kind, result))
+        kept = [*facts.report.kept_states, *msgspec.convert(result.get("kept_states") or [], list[KeptState])]
+        return replace(facts, end=facts._name_end(order.kind, result), kept_states=list(dict.fromkeys(kept)))
+
+    @property
+    def has_repaired(self) -> bool:
+        """Return whether its downgrades have ended a failure."""
+        return self.end is StepEnd.DOWNGRADED or bool(self.report.mended_by())
 
     def _name_end(self, kind: str, result: Mapping[str, Any]) -> StepEnd:
         if not self.began:
@@ -147,6 +166,8 @@ class Facts:
     #: The latest dry run that has looked at the target after its patch, and a rollback that was ordered after that.
     probe: OrderFacts | None = None
     rollback: OrderFacts | None = None
+    #: The task that was to downgrade the updates after a later check had failed.
+    undo: OrderFacts | None = None
     #: The dry run that has looked once more before the report.
     recheck: OrderFacts | None = None
     #: Of a single order: whether a parent has placed it, which then answers for the reboot.
@@ -168,11 +189,7 @@ def judge(facts: Facts) -> TargetVerdict:
         reason = _without_patch(facts)
         unknown = reason.entry.level in DOWN or (reason.code == "running" and facts.step == "patch")
         return TargetVerdict(level=reason.entry.level, reasons=[reason], changed=None if unknown else False)
-    # A look that is being repeated has decided nothing yet.
-    probe = None if facts.state in {"pending", "running"} else facts.probe
-    facts = replace(facts, probe=probe if probe and probe.status not in OPEN else None)
-    if facts.recheck is not None and facts.recheck.report.watch is not None:
-        facts = replace(facts, probe=facts.recheck)
+    facts = _with_last_check(facts)
     undone = patch.outcome in _ROLLBACKS or facts.outcome in _ROLLBACKS or bool(patch.report.rolled_back)
     reasons = [*_of_rollback(facts, patch)] if undone else [*_of_patch(facts, patch)]
     if patch.report.rehearsal is not None and patch.report.rehearsal.left:
@@ -197,7 +214,52 @@ def judge(facts: Facts) -> TargetVerdict:
         breakage=_breakage(facts, patch) if has_broken or patch.report.failed_packages() else None,
         discarded_seconds=discarded,
         discarded_from=None if discarded is None else stamp_optional(_snapshot_time(patch.report)),
+        repair=_repair(facts, patch, is_rolled_back=undone),
+        kept_states=[state for order in (patch, facts.undo, facts.rollback) if order for state in order.kept_states],
     )
+
+
+def _with_last_check(facts: Facts) -> Facts:
+    """Return the facts whose ``probe`` is the last check that has a result."""
+    # A look that is being repeated has decided nothing yet.
+    probe = None if facts.state in {"pending", "running"} else facts.probe
+    probe, recheck = probe if probe and probe.status not in OPEN else None, facts.recheck
+    if (undo := facts.undo) is not None and undo.has_repaired:
+        probe, recheck = _unless_before(probe, undo) or undo, _unless_before(recheck, undo)
+    has_rechecked = recheck is not None and recheck.report.watch is not None
+    return replace(facts, probe=recheck if has_rechecked else probe, recheck=recheck)
+
+
+def _unless_before(check: OrderFacts | None, undo: OrderFacts) -> OrderFacts | None:
+    is_older = check is not None and check.started_at and undo.started_at and check.started_at <= undo.started_at
+    return None if is_older else check
+
+
+def _repair(facts: Facts, patch: OrderFacts, *, is_rolled_back: bool) -> Repair | None:
+    """Return the remedies of the last task that has considered any."""
+    order = next((one for one in (facts.undo, patch) if one and (one.report.remedies or one.has_repaired)), None)
+    if is_rolled_back and facts.undo is None and facts.reboot is not None and step_end.is_broken(facts.reboot.end):
+        return Repair(remedies=Remedies(last=Remedy.ROLL_BACK.value, reason=Reason.NOT_RUNNING.value))
+    if order is None:
+        return None
+    report = order.report
+    repair = Repair(task_id=order.id, remedies=replace(report.remedies or Remedies(), reversible=[]))
+    if is_rolled_back:
+        return repair
+    repair = replace(repair, downgraded=[*_downgraded(patch.report if order is not patch else PatchReport(), report)])
+    if not order.has_repaired:
+        return repair
+    failed_check = next((step.reason for step in report.steps if step.name == "probe"), "")
+    symptom = _sentence(lost) if (lost := report.losses()) else failed_check
+    repair = replace(repair, has_worked=True, symptom=symptom[:MAX_DETAIL])
+    evidence = next((item for item in report.evidence if item.line), None)
+    return replace(repair, log_line=evidence.line, log_source=evidence.subject) if evidence else repair
+
+
+def _downgraded(*reports: PatchReport) -> Iterator[DowngradedUpdate]:
+    for update in {one.source: one for report in reports for one in report.downgraded}.values():
+        if first := next((one for one in update.packages if one.is_upgrade), next(iter(update.packages), None)):
+            yield DowngradedUpdate(source=update.source, version=first.version, old_version=first.old_version)
 
 
 def _has_happened(facts: Facts, patch: OrderFacts) -> bool:
@@ -233,8 +295,8 @@ def _without_patch(facts: Facts) -> VerdictReason:
 def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     if patch.outcome not in GOOD:
         yield _of_outcome(patch)
-    if patch.report.mended_by():
-        yield _of_downgrade(patch.report)
+    if repairs := [one.report for one in (patch, facts.undo) if one and one.has_repaired]:
+        yield _reason("downgraded", names=(one.source for one in _downgraded(*repairs)))
     if patch.outcome != Outcome.UNHEALTHY:
         yield from _of_unproven(facts, patch)
         yield from _of_health(facts, patch)
@@ -248,15 +310,6 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield from _of_cautions(patch.report)
     if patch.outcome in _INSTALLED and patch.applies:
         yield from _of_rest(facts, patch)
-
-
-def _of_downgrade(report: PatchReport) -> VerdictReason:
-    guilty, lost = report.mended_by()[0], report.watch.lost if report.watch else []
-    failed_check = next((step.reason for step in report.steps if step.name == "probe"), "")
-    lines = [f"{old_versions(report.downgraded)} is installed again, and version {guilty.version} is held."]
-    lines.append(f"Failure before the downgrade: {_sentence(lost)}" if lost else failed_check)
-    lines += [f'Log of {item.subject}: "{item.line}"' for item in report.evidence if item.line][:1]
-    return _reason("downgraded", " ".join(lines))
 
 
 def _of_outcome(order: OrderFacts) -> VerdictReason:

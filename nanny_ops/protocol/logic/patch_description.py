@@ -24,7 +24,6 @@ from nanny_ops.protocol.patch_report import (
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.updater import spelled_out
 from nanny_ops.protocol.verdict import DOWN, TargetVerdict, VerdictReason
 
 #: The headline of a task that failed, by its outcome; ``{task}`` is ``update``, ``downgrade`` or the like.
@@ -81,7 +80,7 @@ class Patch:
     #: Whether the target was rebooted as a part of this patch, and whether it was rebooted at any time since.
     rebooted: bool = False
     rebooted_since: bool = False
-    #: After a search: the other test installations whose updates the guest kept.
+    #: The other patches of its run whose updates the guest kept.
     kept: Sequence["Patch"] = ()
 
     @property
@@ -139,7 +138,7 @@ def headline(patch: Patch, verdict: TargetVerdict) -> str:
         code = verdict.reasons[0].code if verdict.reasons else "health_unknown"
         is_reboot = patch.report.reboot_required and not patch.rebooted
         return f"{done}, but {_LATER_FAILURES.get(code, 'the reboot failed' if is_reboot else 'a later step failed')}"
-    return _after_search(patch, verdict) or _done(patch) + _reboot(patch, verdict)
+    return _after_failure(verdict) or _done(patch) + _reboot(patch, verdict)
 
 
 def _is_reboot_unstated(patch: Patch, verdict: TargetVerdict) -> bool:
@@ -154,10 +153,10 @@ def _is_rolled_back(patch: Patch, verdict: TargetVerdict) -> bool:
     return has_reason or patch.outcome == Outcome.ROLLED_BACK or bool(patch.report.rolled_back)
 
 
-def _after_search(patch: Patch, verdict: TargetVerdict) -> str:
+def _after_failure(verdict: TargetVerdict) -> str:
     """Return the headline of a patch that succeeded after a failure in the same run; empty for any other patch."""
-    if guilty := patch.report.mended_by():
-        return f"updated, then {spelled_out(guilty[0].name)} was downgraded after a failure"
+    if verdict.repair is not None and verdict.is_repaired:
+        return f"updated, then {verdict.repair.headline}"
     search = verdict.search
     return search_result.headline(search) if search is not None and (search.rollbacks or search.held) else ""
 
@@ -251,7 +250,7 @@ def _has_result(patch: Patch, verdict: TargetVerdict) -> bool:
 def _of_changes(installed: Sequence[Patch], patch: Patch, verdict: TargetVerdict) -> patch_facts.Facts:
     if not installed:
         return {}
-    # A last test installation with nothing to install has neither a snapshot nor a health check.
+    # A last patch with nothing to install has neither a snapshot nor a health check.
     *earlier, newest = [one for one in installed if one.outcome != Outcome.NOTHING_TO_DO] or installed
     return patch_facts.with_earlier(_of_report(newest, patch, verdict), [one.report for one in earlier])
 

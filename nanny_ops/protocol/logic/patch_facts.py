@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Literal, NamedTuple, Self, cast
 
 from nanny_ops.protocol import record_text, result_record
+from nanny_ops.protocol.downgrade import LEFT
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.waiting_updates import needing_removal
 from nanny_ops.protocol.patch import PackageChange
@@ -214,7 +215,7 @@ def of(
 
 
 def with_earlier(facts: Facts, earlier: Sequence[PatchReport]) -> Facts:
-    """Return the facts of a target's last patch, with those of the earlier test installations that were kept."""
+    """Return the facts of a target's last patch, with those of the earlier patches of its run that were kept."""
     merged = dict(facts)
     for report in earlier:
         for kind, names in of(report, changed=True, rebooted=False).items():
@@ -230,6 +231,7 @@ def in_detail(facts: Facts, report: PatchReport, verdict: TargetVerdict, *, is_d
     """
     said = {name for reason in verdict.reasons for name in reason.names}
     said |= {one.name for one in verdict.search.held} if verdict.search else set()
+    said |= {one.name for one in report.left if one.why == LEFT} if verdict.repair else set()
     facts = {kind: names for kind, names in facts.items() if not report.cautions_of(kind)}
     said.update(name for kind in _OF_SKIPPED for name in facts.get(kind, ()))
     skipped: dict[str, list[str]] = {}

@@ -44,6 +44,7 @@ class Reason(StrEnum):
     NO_DOWNGRADE = auto()
     INEFFECTIVE = auto()
     # Why it is not rolled back either:
+    IN_DOUBT = auto()
     ROLLED_BACK_BEFORE = auto()
     NO_SNAPSHOT = auto()
     OUTSIDE_CHANGES = auto()

@@ -14,6 +14,7 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import held_versions, pinned_fixes
 from nanny_ops.control.patching.rollback import DONE, DOUBTFUL, UNCHECKED, RollbackSpec
 from nanny_ops.protocol import data_loss, result_record
+from nanny_ops.protocol.logic.judge import OrderFacts
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import local_times, phrases
@@ -27,7 +28,7 @@ def of_task(tx: Tx, order: StoredOrder, general: ResultRecord) -> ResultRecord:
     """Return the result of a rollback with its data loss; ``general`` has its reason, and the remedy for a failure."""
     if order.outcome in DOUBTFUL:
         headline = "rollback failed" if order.outcome == Outcome.ROLLBACK_FAILED else None
-        return general.replacing(headline, data_loss=data_loss.UNCERTAIN)
+        return result_record.merged(general.replacing(headline, data_loss=data_loss.UNCERTAIN), _kept(order))
     if order.outcome not in DONE:
         return general
     done = _rolled_back(tx, order)
@@ -69,10 +70,15 @@ def _rolled_back(tx: Tx, order: StoredOrder) -> ResultRecord:
     record = result_record.of(
         f"rolled back{'' if order.parent_id else ' by hand'}; {loss}",
         status=[f"restored to the snapshot {snapshot}", phrases.value(UNCHECKED)],
+        repair=None if order.parent_id else "no downgrade was tried, because the rollback was requested",
         data_loss=loss,
         action=f"to look for failures, run 'nanny-ops investigate {status_update.guest_in_command(tx, order)}'",
     )
-    return data_loss.with_action(record)
+    return data_loss.with_action(result_record.merged(record, _kept(order)))
+
+
+def _kept(order: StoredOrder) -> ResultRecord:
+    return data_loss.kept(OrderFacts.of(order).kept_states)
 
 
 def _holds(record: Record, detail: Mapping[str, Any]) -> ResultRecord:

@@ -117,8 +117,9 @@ def _of_target(tx: Tx, team_id: str, target: Target) -> ResultRecord:
 
 
 def _with_kept_data(result: ResultRecord, outcome: str | None, verdict: TargetVerdict) -> ResultRecord:
-    """Say that a broken target has its data. After any other outcome, a rollback may have run unnoticed."""
-    is_kept = outcome in (Outcome.OK, Outcome.UNHEALTHY) and verdict.may_go_back and not result.values("data_loss")
+    """Say that a broken target was not rolled back. After any other outcome, a rollback may have run unnoticed."""
+    is_kept = outcome in (Outcome.OK, Outcome.UNHEALTHY) and verdict.may_go_back and verdict.repair is None
+    is_kept = is_kept and not result.values("data_loss")
     return result.adding(note=_DATA_KEPT) if is_kept else result
 
 

@@ -81,6 +81,12 @@ def release_command(versions: Iterable[Version], *options: str) -> str:
     return shlex.join(["nanny-ops", "hold", "remove", *labels, *options])
 
 
+def for_urgent_fix(versions: Iterable[Version]) -> str:
+    """Return the action if a security update is among the held versions, or waits for them."""
+    command = release_command(versions)
+    return f"if the security update cannot wait, adapt the guest to the new version, and run: {command}"
+
+
 def search_by_hand(named: str) -> str:
     """Return the action if several candidates stay held; ``named`` stands for the target in a command."""
     return (

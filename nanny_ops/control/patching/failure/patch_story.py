@@ -11,6 +11,7 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import (
     condition,
+    downgrade_repair,
     failure_history,
     held_versions,
     next_steps,
@@ -37,9 +38,10 @@ _SURVIVED = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
 
 def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = False) -> Story:
     """Return the story of a patch by its own verdict or its rollout's; with ``is_shown`` the reader sees its page."""
-    verdict = next_steps.corrected(tx, patch, verdict)
+    verdict = downgrade_repair.after_bisection(tx, next_steps.corrected(tx, patch, verdict))
     own, named = failure_history.of_target(tx, patch), next_steps.in_command(tx, patch)
     told = _with_history(story.of_verdict(patch.id, verdict), next_steps.record(tx, patch, verdict), own)
+    told = told.with_record(result_record.merged(told.as_record(), downgrade_repair.record(tx, patch, verdict)))
     if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
         told = story.as_lasting_loss(told, verdict)
     known, rest = _known_step(tx, patch, verdict, own)
@@ -103,7 +105,7 @@ def after_rollback(tx: Tx, patch: StoredOrder) -> str:
 
 
 def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Story:
-    """Add what the history says; its Cause and Held are newer than those that a search has stored."""
+    """Add what the history says; its Cause and Held are newer than those that a run has stored."""
     record = told.as_record()
     if today.values("cause"):
         record = record.replacing(cause=None)

@@ -18,7 +18,7 @@ def while_running(story: Story | None, search: RunningSearch, own: FailureHistor
     if search.needs_answer:
         headline = "search for the faulty update is waiting for your answer"
         action = "answer the question on the console page of the search, or in the terminal that started the search"
-    record = story.as_record().only("failure", "log", "data_loss")
+    record = story.as_record().only("failure", "log", "data_loss", "kept_state", "recovery")
     record = record.replacing(
         headline,
         status="a search is running, and downgrades updates temporarily to test them",

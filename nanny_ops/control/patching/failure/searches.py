@@ -3,6 +3,7 @@
 A search ends a failure and brings it back on purpose, restarts services, and reports its own result.
 """
 
+import uuid
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -14,6 +15,8 @@ from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import SearchQuestion
+from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import parse_reported
 
 #: The number of a team's last downgrades and searches that are read.
@@ -30,11 +33,28 @@ class _Spec:
 class _State:
     candidates: list[RecentUpdate] = field(default_factory=list)
     question: SearchQuestion | None = None
+    faulty: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
 class _Result:
     search: _State | None = None
+    guilty: list[RecentUpdate] = field(default_factory=list)
+    on_trial: list[RecentUpdate] = field(default_factory=list)
+    record: ResultRecord | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Bisection:
+    """The search that has followed a repair by downgrades."""
+
+    id: str
+    is_running: bool
+    #: The updates that it has left downgraded, and the sources among them that it has confirmed as faulty.
+    downgraded: list[RecentUpdate]
+    faulty: list[str]
+    #: Its result for people; empty while it runs.
+    record: ResultRecord
 
 
 @dataclass(frozen=True)
@@ -60,6 +80,25 @@ class Search:
             return True
         last_at = parse_reported(known.symptom.last_at) or known.last_seen_at
         return self.began_at <= known.since and last_at < self.ended_at.replace(microsecond=0)
+
+
+def id_after(task_id: str) -> str:
+    """Return the ID of the search that follows a task, so that no task gets two."""
+    return f"{PARENT_KIND}-{uuid.uuid5(uuid.NAMESPACE_URL, task_id)}"
+
+
+def after(tx: Tx, task_id: str) -> Bisection | None:
+    """Return the search that has followed a task which repaired its guest; None without one."""
+    if (order := order_store.find(tx, id_after(task_id))) is None:
+        return None
+    result = order.result_as(_Result)
+    return Bisection(
+        id=order.id,
+        is_running=order.status in OPEN,
+        downgraded=[*result.guilty, *result.on_trial],
+        faulty=result.search.faulty if result.search else [],
+        record=result.record or ResultRecord(),
+    )
 
 
 def is_search(tx: Tx, order_id: str) -> bool:

@@ -42,7 +42,9 @@ RESTORED = "the rollback fixed the failure"
 MENDED = "no longer needs repair"
 UNCHECKED = "rolled back after the patch; no health check has run since"
 #: The fields of a stored verdict that stay true; pending updates, for example, may have been installed since.
-_LASTING: tuple[FieldName, ...] = ("status", "failure", "log", "cause", "downgraded", "safeguards", "data_loss")
+_LASTING: tuple[FieldName, ...] = (
+    "status", "failure", "log", "cause", "repair", "downgraded", "safeguards", "data_loss", "kept_state", "recovery",
+)  # fmt: skip
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -334,7 +336,7 @@ def _of_undone(own: FailureHistory) -> Story:
 
 
 def _of_harm(own: FailureHistory, harm: Harm) -> Story:
-    story = _of_earlier(harm.order_id, harm.verdict)
+    story = _of_earlier(harm.order_id, _as_held(harm.verdict, own))
     if story.is_restored:
         story = story.replacing(status=RESTORED)
     # The node's suspect has its reason, but a confirmed cause is better.
@@ -343,6 +345,15 @@ def _of_harm(own: FailureHistory, harm: Harm) -> Story:
     if harm.rollbacks:
         return story.replacing(search_result.ROLLED_BACK, data_loss=harm.discarded())
     return story
+
+
+def _as_held(verdict: TargetVerdict, own: FailureHistory) -> TargetVerdict:
+    """Return a verdict without the downgraded updates that a bisection or a patch has installed since."""
+    if verdict.repair is None or not verdict.repair.has_worked:
+        return verdict
+    numbers = {number for _, number in own.suspects}
+    still = [one for one in verdict.repair.downgraded if one.version in numbers]
+    return replace(verdict, repair=replace(verdict.repair, downgraded=still or verdict.repair.downgraded))
 
 
 def _causes(own: FailureHistory) -> list[str]:

@@ -34,6 +34,8 @@ class Tries:
     patch: StoredOrder
     history: FailureHistory
     has_failed_at_reboot: bool
+    #: The kept states of the whole run.
+    kept: ResultRecord
 
     @property
     def held(self) -> list[Version]:
@@ -77,7 +79,7 @@ def of(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
         *next_steps.overwritten(tx, tries.patch),
     ]
     steps = _steps(tx, tries, lacks_fixes=lacks_fixes, is_pinned=not caveat)
-    record = result_record.merged(told.as_record(), found.adding(note=notes), steps)
+    record = result_record.merged(told.as_record(), found.adding(note=notes), tries.kept, steps)
     return replace(told, held=held).with_record(record)
 
 
@@ -108,19 +110,16 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> Resul
             found = found.adding(note=_LOSS_ENDED)
     if search.rollbacks:
         found = found.adding(action=intake_advice(named, tries.reports.values()))
+    if history.versions.needs_admin or history.is_hopeless:
+        return found.adding(action=held_versions.search_by_hand(named))
     if search.stop != "done":
-        if history.versions.needs_admin or history.is_hopeless:
-            return found.adding(action=held_versions.search_by_hand(named))
         return (
             found
             if condition.needs_repair_check(history)
             else found.adding(planned="the next run installs the updates that are not held")
         )
     if tries.held and lacks_fixes:
-        command = held_versions.release_command(tries.held)
-        return found.adding(
-            action=f"if the security update cannot wait, adapt the guest to the new version, and run: {command}"
-        )
+        return found.adding(action=held_versions.for_urgent_fix(tries.held))
     if tries.held and tries.has_failed_at_reboot and not is_pinned:
         return found.adding(
             action="skip the held version when you upgrade by hand: the failure appears only at a reboot"

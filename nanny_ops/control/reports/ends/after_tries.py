@@ -1,4 +1,4 @@
-"""The result of a guest's test installations: its health, the held updates, the data loss and the next step."""
+"""The result of a guest that one run patched several times: its health, holds, data loss and next step."""
 
 from dataclasses import dataclass, replace
 
@@ -41,8 +41,10 @@ class End:
     fixes: list[str]
     #: Whether it has lost a function that no rollback has brought back, and still lacks that.
     has_loss: bool
-    #: Whether there is something to do, a failure outlasted its rollback, or the search is not finished.
+    #: Whether there is something to do, a failure outlasted its rollback, or updates were postponed.
     needs_attention: bool
+    #: The reasons of its verdict that the item explains.
+    codes: frozenset[str] = OF_THE_WAY
 
 
 def of(tx: Tx, target: ReportTarget) -> End | None:
@@ -107,6 +109,7 @@ def _read(tx: Tx, verdict: TargetVerdict) -> Tries | None:
         patch=patch,
         history=history,
         has_failed_at_reboot=_has_failed_at_reboot(tx, patch),
+        kept=verdict.kept(),
     )
 
 

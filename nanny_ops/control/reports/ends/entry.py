@@ -20,7 +20,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.reports import overdue, patched, results
-from nanny_ops.control.reports.ends import after_tries
+from nanny_ops.control.reports.ends import after_downgrade, after_tries
 from nanny_ops.control.reports.ends.after_tries import End
 from nanny_ops.control.reports.held_back import HeldItems, beside_new_failure
 from nanny_ops.control.reports.results import DONE, Result
@@ -92,7 +92,7 @@ class Entry:
     has_halted: bool
     #: Whether it is known to be broken, by this run or an earlier one.
     needs_repair: bool
-    #: Whether this run rolled it back at least once, also if later test installations updated it.
+    #: Whether this run rolled it back at least once, also if a later patch updated it.
     was_rolled_back: bool
 
     @property
@@ -158,7 +158,8 @@ def of_targets(
         key = judged.target, judged.name
         row = status.get(key)
         chosen = holds.of(row.guest_id or row.agent_id) if row else Held()
-        end, spared = after_tries.of(tx, judged), _left_for_others(tx, judged)
+        end = after_tries.of(tx, judged) or after_downgrade.of(tx, judged)
+        spared = _left_for_others(tx, judged)
         verdict = _unexplained(verdict_of(judged), end, {*chosen.security, *(package.name for package in spared)})
         target = replace(judged, verdict=verdict, result=end.result if end else judged.result)
         if verdict.is_at_least("failed"):
@@ -244,7 +245,7 @@ def _unexplained(verdict: TargetVerdict, end: End | None, held: set[str]) -> Tar
     reasons = []
     for reason in verdict.reasons:
         is_held = reason.code in _LEFT and len(reason.names) < MAX_NAMES and held.issuperset(reason.names)
-        if not is_held and not (end and reason.code in after_tries.OF_THE_WAY):
+        if not is_held and not (end and reason.code in end.codes):
             reasons.append(reason)
     if reasons == verdict.reasons:
         return verdict

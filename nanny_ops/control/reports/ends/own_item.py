@@ -1,4 +1,4 @@
-"""The one item of a target that needs attention, had test installations, or has held updates."""
+"""The one item of a target that needs attention, was repaired, or has held updates."""
 
 from dataclasses import replace
 

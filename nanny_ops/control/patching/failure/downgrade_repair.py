@@ -1,0 +1,76 @@
+"""What a patch that downgrades have repaired has left: the cause, the held versions, and the bisection's result."""
+
+from dataclasses import replace
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import failure_history, held_versions, pinning, searches
+from nanny_ops.control.patching.failure.searches import Bisection
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol import held_text, result_record
+from nanny_ops.protocol.downgrade import ReplacedPackage
+from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.repair import Repair
+from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.text import phrases
+from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
+
+
+def after_bisection(tx: Tx, verdict: TargetVerdict) -> TargetVerdict:
+    """Return a verdict whose downgraded updates are those that its bisection has left, once that has ended."""
+    repair = verdict.repair
+    search = searches.after(tx, repair.task_id) if repair and repair.has_worked else None
+    if repair is None or search is None or search.is_running:
+        return verdict
+    left = {one.source for one in search.downgraded}
+    still = [one for one in repair.downgraded if one.source in left]
+    reinstalled = repair.reinstalled + len(repair.downgraded) - len(still)
+    return replace(verdict, repair=replace(repair, downgraded=still, reinstalled=reinstalled))
+
+
+def packages(tx: Tx, patch: StoredOrder, repair: Repair) -> list[ReplacedPackage]:
+    """Return the packages of the updates that stay downgraded."""
+    sources = {one.source for one in repair.downgraded}
+    reports = [restored(patch_store.report_of(tx, key) or {}) for key in dict.fromkeys((patch.id, repair.task_id))]
+    updates = [update for report in reports for update in report.downgraded if update.source in sources]
+    return [one for update in updates for one in update.packages if one.is_upgrade]
+
+
+def held(tx: Tx, patch: StoredOrder, repair: Repair) -> list[Version]:
+    """Return those of their versions that are held today."""
+    own = failure_history.of_target(tx, patch)
+    return [(one.name, one.version) for one in packages(tx, patch, repair) if (one.name, one.version) in own.held]
+
+
+def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
+    """Return what follows from the repair, for a verdict from :func:`after_bisection`; empty without a repair."""
+    if (repair := verdict.repair) is None or not verdict.is_repaired:
+        return ResultRecord()
+    search, versions = searches.after(tx, repair.task_id), held(tx, patch, repair)
+    if search is not None and search.is_running:
+        return result_record.of(
+            cause=held_text.cause([(one.source, one.version) for one in repair.downgraded], "undecided"),
+            planned="a bisection finds the faulty update, and installs the others again",
+            note=f"to follow the bisection, run 'nanny-ops task watch {search.id}'",
+        )
+    found = result_record.of(
+        cause=_causes(repair, search),
+        held=held_versions.held(failure_history.of_target(tx, patch), versions),
+        note=phrases.value(pinning.caveat(tx, status_update.place(tx, patch), versions)),
+        planned=held_versions.OTHERS_CONTINUE if versions else None,
+    )
+    if search is not None and not search.faulty:
+        ended = search.record
+        return found.adding(note=f"the bisection {search.id} confirmed no update", action=ended.values("action"))
+    return found
+
+
+def _causes(repair: Repair, search: Bisection | None) -> list[str]:
+    versions = [(one.source, one.version) for one in repair.downgraded]
+    if search is not None and search.faulty:
+        return [held_text.cause([one for one in versions if one[0] in search.faulty], "guest")]
+    if search is None and len(versions) == 1:
+        return [f"{held_text.describe(versions)} ({CERTAINTY['downgraded']})"]
+    return [held_text.cause(versions, "undecided")] if versions else ["not found"]

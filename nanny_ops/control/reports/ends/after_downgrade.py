@@ -1,0 +1,48 @@
+"""The result of a guest that downgrades have repaired: its failure, the held updates and the next step."""
+
+from dataclasses import replace
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.failure import condition, downgrade_repair, failure_history, held_versions, story
+from nanny_ops.control.reports.ends.after_tries import End
+from nanny_ops.control.reports.target_item import item_of, verdict_of
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol import result_record
+from nanny_ops.protocol.report import ReportTarget
+from nanny_ops.protocol.verdict import PASSED
+
+_CODE = "downgraded"
+
+
+def of(tx: Tx, target: ReportTarget) -> End | None:
+    """Return the end of a target's repair; None if it has had none, or a later failure tells how it is."""
+    verdict = verdict_of(target)
+    patch = order_store.find(tx, target.order_id) if verdict.is_repaired and verdict.level in PASSED else None
+    verdict = downgrade_repair.after_bisection(tx, verdict)
+    if patch is None or (repair := verdict.repair) is None:
+        return None
+    # Each other warning has an item of its own.
+    verdict = replace(verdict, reasons=[one for one in verdict.reasons if one.code == _CODE])
+    packages, held = downgrade_repair.packages(tx, patch, repair), downgrade_repair.held(tx, patch, repair)
+    fixes = sorted({one.name for one in packages if one.security})
+    today = condition.of(failure_history.of_target(tx, patch))
+    told = story.of_verdict(patch.id, verdict).as_record()
+    record = result_record.merged(told, downgrade_repair.record(tx, patch, verdict)).adding(
+        status=today.words if today.has_fault else "healthy",
+        pending=f"security updates: {join_names(fixes)}" if fixes else None,
+        action=held_versions.for_urgent_fix(held) if fixes and held else None,
+    )
+    item = item_of(target, record)
+    needs_attention = bool(item.advice) or today.may_be_broken
+    all_downgraded = downgrade_repair.packages(tx, patch, verdict_of(target).repair or repair)
+    return End(
+        item=replace(item, tone="bad" if today.may_be_broken else "warn" if needs_attention else "ok"),
+        result=target.result,
+        held=held,
+        missing={one.name for one in all_downgraded},
+        fixes=fixes,
+        has_loss=today.may_be_broken,
+        needs_attention=needs_attention,
+        codes=frozenset({_CODE}),
+    )
