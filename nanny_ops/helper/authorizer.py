@@ -188,8 +188,9 @@ def _check_mode(plan: Plan, dry_run: bool) -> None:
         raise _refusal("A dry run is not rehearsed, has no protection, hooks or bake time, and only probes that read.")
     if plan.verifies and not dry_run:
         raise _refusal("Only a dry run checks an earlier patch.")
-    if plan.clone_only and (not plan.rehearse or plan.release_upgrade or plan.hooks or plan.protect != "none"):
-        raise _refusal("A test installation on a clone is the rehearsal of a patch, without hooks or protection.")
+    changes_more = plan.downgrade or plan.release_upgrade or plan.rehearse or plan.hooks or plan.protect != "none"
+    if plan.undo is not None and changes_more:
+        raise _refusal("A task that undoes a patch has no hooks or protection, and installs nothing.")
 
 
 def _check_arguments(argv: list[str]) -> None:
@@ -206,7 +207,7 @@ def _refuses_applications(policy: Policy, job: ScriptJob, target: str) -> str:
         return refusal
     if job.updaters is None or not job.updaters.run:
         return ""
-    if job.dry_run or job.plan is None or job.plan.clone_only or _is_release_upgrade(job):
+    if job.dry_run or job.plan is None or job.plan.undo or _is_release_upgrade(job):
         return "Updaters run only in a patch that changes its guest."
     return policy.refuses_updaters(target)
 

@@ -53,6 +53,7 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.regressions import check as regression_check
+from nanny_ops.machine.procedure.remedies.undo import UndoWorkflow
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, script_options
@@ -403,6 +404,8 @@ class Supervisor:
 
 
 def _workflow_class(plan: Plan) -> type[Workflow]:
+    if plan.undo is not None:
+        return UndoWorkflow
     if plan.release_upgrade is None:
         return Workflow
     from nanny_ops.machine.release.upgrade import Upgrade  # other jobs need not pay for its import

@@ -23,8 +23,6 @@ Name = Annotated[str, MaxLen(255)]
 SAVED_FOR = timedelta(days=14)
 #: Maximum number of updates of a target, and of packages in an update or an order.
 MAX_UPDATES, MAX_PACKAGES = 1000, 1000
-#: Sources that are tried without an admin; each costs two restarts and a health check.
-MAX_UNATTENDED = 3
 #: The ``action`` of a package that has gone back; its ``version`` is the older one.
 ACTION = "downgrade"
 #: The ``why`` of a left package and of a suspect, after a patch that has downgraded it by itself.
@@ -211,27 +209,64 @@ def refusal(
     return next(filter(None, refusals), None)
 
 
-def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: datetime) -> tuple[list[str], str]:
-    """Return the sources of a harmful patch to try without an admin, and a sentence on why there are no more.
+@dataclass(frozen=True, kw_only=True)
+class Unattended:
+    """The updates of a harmful patch that may be downgraded without an admin, in two rounds."""
 
-    ``suspects`` are packages, the likeliest first. Behind one that is refused, no less likely one is tried.
+    suspects: list[RecentUpdate]
+    others: list[RecentUpdate]
+    #: Why the likeliest suspect is not among them; empty if it is.
+    refusal: str
+    #: The sign of a migration of the first suspect that has one, and whether it forbids all downgrades.
+    migration: str
+    has_migrated: bool
+
+
+def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: datetime) -> Unattended:
+    """Divide the updates of a harmful patch; ``suspects`` are packages, the likeliest first.
+
+    An update goes back together with all that need it. If the likeliest suspect has to stay, a rollback probably
+    follows, so the rest get only one round; they get none if that suspect was seen to convert data.
     """
+    by_source = {one.source: one for one in updates}
+    likely = list(dict.fromkeys(one.source for name in suspects for one in named(updates, [name])))
     if not suspects and len(updates) == 1:
-        suspects = [updates[0].source]
-    sources: list[str] = []
-    for name in suspects:
-        if is_image(name):
-            return (
-                sources,
-                f"{name} was not downgraded. An image may have migrated data, so it is only downgraded on request.",
-            )
-        if found := refusal(name, updates, now):
-            why = "It is not saved." if found.code == "unknown" else found.reason
-            return sources, f"{name} was not downgraded. {why}"
-        sources += [update.source for update in named(updates, [name]) if update.source not in sources]
-        if len(sources) >= MAX_UNATTENDED:
-            break
-    return sources, "" if sources else "Nothing was downgraded, since no update is a likely cause."
+        suspects = likely = list(by_source)
+    stays = {one.source for one in updates if one.blocked_by or refusal(one.source, [one], now)}
+    while needed := {name for source in stays for name in by_source[source].needs or () if name in by_source} - stays:
+        stays |= needed
+    lead = next(iter(named(updates, suspects[:1])), None)
+    is_refused = bool(suspects) and (lead is None or lead.source in stays)
+    first = [] if is_refused else [source for source in likely if source not in stays]
+    while needing := [one.source for one in updates if one.source not in first and {*first} & {*(one.needs or ())}]:
+        first += needing
+    rest = [source for source in dict.fromkeys([*likely, *by_source]) if source not in stays and source not in first]
+    signs = (_sign_of_migration(by_source[source]) for source in likely or by_source)
+    sign = next(filter(None, signs), "")
+    return Unattended(
+        suspects=[by_source[source] for source in first],
+        others=[by_source[source] for source in rest],
+        refusal=_why_it_stays(suspects[0], updates, now) if is_refused and updates else "",
+        migration=sign,
+        has_migrated=bool(lead and lead.migration) or (bool(sign) and not first and not rest),
+    )
+
+
+def _sign_of_migration(update: RecentUpdate) -> str:
+    if update.migration or not update.is_vendor_release:
+        return update.migration
+    return f"The update of {update.source} is a vendor's release."
+
+
+def _why_it_stays(name: str, updates: Sequence[RecentUpdate], now: datetime) -> str:
+    found = refusal(name, updates, now)
+    if is_image(name):
+        why = "An image may have migrated data, so it is only downgraded on request."
+    elif found is None:
+        why = "Other installed packages need its update."
+    else:
+        why = "It is not saved." if found.code == "unknown" else found.reason
+    return f"{name} was not downgraded. {why}"
 
 
 def refusal_by_name(name: str) -> Refusal | None:

@@ -45,6 +45,8 @@ from nanny_ops.protocol.updater import PREFIX, UpdaterPlan, is_application
 log = logging.getLogger(__name__)
 #: Seconds allowed for the steps around a script except hooks, and for a backup or snapshot and its rollback.
 STEPS, PROTECTION = 3600, 12 * 3600
+#: Runs of the script after a failure: two rounds of downgrades, and one that installs the updates again.
+DOWNGRADES = 3
 #: Bytes sent of each output after the control plane refused the full result as too large.
 TRUNCATED_BYTES = 256 * 1024
 REASON_CAP, PACKAGES_CAP = 4096, 50_000
@@ -74,7 +76,7 @@ class Patch(JobOperation[PatchRecord]):
         record = _record_of(order)
         if record.release_upgrade is not None:
             self._check_release_upgrade(order, record)
-        if record.downgrade is not None and (record.mode != "apply" or OFFLINE_SINCE in order.record):
+        if (record.downgrade or record.undo) and (record.mode != "apply" or OFFLINE_SINCE in order.record):
             raise Refused(Outcome.REFUSED, "A downgrade has no dry run, and no schedule starts it.")
         if record.update_images and record.mode == "apply" and (refusal := self._policy.refuses_images()):
             raise Refused(Outcome.REFUSED, refusal)
@@ -146,20 +148,22 @@ class Patch(JobOperation[PatchRecord]):
 
     def extra_seconds(self, record: PatchRecord) -> int:
         """Return the maximum seconds that a job may take in addition to its script."""
-        if record.mode == "dry-run" and not (
-            record.start_stopped or record.dry_run_probes or record.replace_packages or record.clone_only
-        ):
+        if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes or record.replace_packages):
             return STEPS if record.regression_check else 0
-        protection = PROTECTION if record.protect != "none" or record.release_upgrade else 0
+        protection = PROTECTION if record.protect != "none" or record.release_upgrade or record.undo else 0
         download = record.timeout_seconds if record.release_upgrade else 0
         hooks = sum(hook.timeout_seconds for hook in record.hooks)
         has_images = record.update_images or (record.downgrade and record.downgrade.images)
         images = 2 * record.timeout_seconds if has_images else 0  # to pull them, and to recreate containers
         updaters = record.timeout_seconds if record.run_updaters else 0
-        trial = rehearsal.seconds(record.timeout_seconds) if record.rehearse or record.clone_only else 0
+        trial = rehearsal.seconds(record.timeout_seconds) if record.rehearse else 0
         wait = record.release_upgrade.wait_for_repair_seconds if record.release_upgrade else 0
         repairs = repair_wait.longest(wait, record.timeout_seconds)
-        return record.bake_seconds + hooks + STEPS + protection + download + images + updaters + trial + repairs
+        remedies = (
+            DOWNGRADES * (record.timeout_seconds + STEPS) if record.saves_packages and record.mode == "apply" else 0
+        )
+        steps = record.bake_seconds + hooks + STEPS + protection
+        return steps + download + images + updaters + trial + repairs + remedies
 
     async def deliver(self, order: Order, finding: Finding) -> None:
         """Upload the result, truncated if it is too large. Raises Rejected, Unreachable.
@@ -214,13 +218,14 @@ class Patch(JobOperation[PatchRecord]):
 
 
 def _record_of(order: Order) -> PatchRecord:
-    """Return an order's record. Raises Refused.
-
-    A try on a clone comes as a dry run, so that no agent which does not know it changes the guest. On the node it is a
-    rehearsed patch, and needs all the permissions of one.
-    """
+    """Return an order's record; one that undoes a patch loses the steps of a patch. Raises Refused."""
     record = convert_record(order, PatchRecord)
-    return replace(record, mode="apply", rehearse=True) if record.clone_only else record
+    if record.undo is None:
+        return record
+    # Only the comparison of the services knows the state before that patch.
+    probes = [probe for probe in record.probes if probe.kind == "services"] or [Probe(kind="services")]
+    record = replace(record, probes=probes, protect="none", hooks=[], bake_seconds=0, reboot="never", rehearse=False)
+    return replace(record, update_images=False, run_updaters=False)
 
 
 async def _script(record: PatchRecord, scripts: Scripts, target: str) -> Script:
@@ -280,7 +285,7 @@ def _images(record: PatchRecord) -> ImagePlan | None:
 
 def _runs_updaters(record: PatchRecord, target: str) -> bool:
     """Return whether an order starts updaters; a host among the targets of a schedule just gets its packages."""
-    is_patch = record.mode == "apply" and record.release_upgrade is None and not record.clone_only
+    is_patch = record.mode == "apply" and record.release_upgrade is None
     return record.run_updaters and record.updaters is not None and is_patch and target != HOST
 
 
@@ -294,7 +299,7 @@ def _updaters(record: PatchRecord, target: str) -> UpdaterPlan | None:
 
 def _with_baseline(plan: Plan | None, before_patch: BeforePatch | None) -> Plan | None:
     """Return the plan of a later check with what the control plane has of the patch; other plans stay as they are."""
-    if plan is None or not plan.verifies or before_patch is None:
+    if plan is None or not (plan.verifies or plan.undo) or before_patch is None:
         return plan
     carried = CarriedBaseline(packed=before_patch.baseline) if before_patch.baseline else None
     return replace(
@@ -352,7 +357,8 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         keep_snapshots=SNAPSHOT_KEEP if keep is None else keep,
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
         release_upgrade=record.release_upgrade,
-        clone_only=record.clone_only,
+        was_rolled_back=record.was_rolled_back,
+        undo=record.undo,
         served_storages=record.served_storages,
         downgrade=record.downgrade,
         **{name: getattr(record, name) for name in FROM_ORDER},

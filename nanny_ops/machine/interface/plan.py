@@ -7,6 +7,7 @@ from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.patch_order import DECLARED
 from nanny_ops.protocol.probe import STATELESS, Probe
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.remedies import Undo
 
 Protect = Literal["none", "prefer-snapshot", "require-snapshot", "require-backup"]
 Rollback = Literal["auto", "never"]
@@ -91,9 +92,12 @@ class Plan:
     served_storages: list[str] = field(default_factory=list)
     #: Whether the health check takes a lost function for broken, and not for degraded.
     undo_losses: bool = False
-    #: Whether the script saves the packages that it replaces, and whether the job may go back to them by itself.
+    #: Whether the script saves the packages that it replaces; without them, the job downgrades nothing.
     save_packages: bool = False
-    auto_downgrade: bool = False
+    #: Whether an earlier task of the same run has rolled the guest back, which no run does twice.
+    was_rolled_back: bool = False
+    #: Makes the job apply the remedies to an earlier patch, and install no update.
+    undo: Undo | None = None
     #: Whether the script treats a release that replaces packages as a whole.
     replace_packages: bool = False
     #: Makes the job a downgrade of these recent updates.
@@ -108,7 +112,7 @@ class Plan:
     dry_run_probes: bool = False
     #: Of a dry run: the patch with whose state before it the probe ``services`` compares.
     verifies: str = ""
-    #: With that: its state before, if the control plane has it, and whether the guest was rolled back to that state.
+    #: With that or ``undo``: the state before that patch, if the control plane has it, and whether it was rolled back.
     carried: CarriedBaseline | None = None
     after_rollback: bool = False
     #: Whether that check may restart the services of a lost function, as far as the patch itself was allowed to.
@@ -124,8 +128,6 @@ class Plan:
     release_upgrade: ReleaseUpgrade | None = None
     #: Try the script on a clone of the container first.
     rehearse: bool = False
-    #: End the job after that, whatever the clone shows.
-    clone_only: bool = False
 
 
 #: The declared options that a plan takes from its order. The helper gets none that has no field above.

@@ -27,7 +27,7 @@ def check_job(stored: SealedJob, wanted: str) -> Problem | None:
     """Return why an order read from disk must not run: it was modified, is too new, or lacks valid signatures."""
     if stored.seal != wanted:
         return Problem(Outcome.CHECKSUM_MISMATCH, "The task on disk is not the one that was verified; it was not run.")
-    if stored.unknown_options:  # to ignore one like ``clone_only`` would patch a guest that must stay untouched
+    if stored.unknown_options:  # to ignore one like ``undo`` would patch a guest that must stay untouched
         names = ", ".join(stored.unknown_options)
         return Problem(Outcome.AGENT_ERROR, f"The task has options of a later release ({names}); it was not run.")
     job = stored.job

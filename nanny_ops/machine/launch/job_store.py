@@ -23,6 +23,7 @@ import msgspec
 
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed
 from nanny_ops.machine.interface.verbs import JOBS, Job, JobResult, ScriptJob
+from nanny_ops.machine.migrations import retired_options
 
 #: Folder of the jobs in the state directory of the agent or its helper.
 FOLDER = "jobs"
@@ -74,6 +75,7 @@ def read_sealed(directory: Path) -> SealedJob:
         hooks = ((values.get("plan") or {}).get("hooks")) or []
         for number, hook in enumerate(hooks):
             hook["script"] = (directory / f"hook-{number}").read_bytes()
+        retired_options.remove(values)
     job: Job = msgspec.convert(values, kind)
     return SealedJob(job, hashlib.sha256(content).hexdigest(), tuple(_unknown_options(values, asdict(job))))
 

@@ -17,10 +17,11 @@ A step that knows better names the end itself, by ``StepFailed(..., end=...)`` o
 """
 
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.procedure import appliance, probe, reachability, rollback
+from nanny_ops.machine.procedure import appliance, probe, reachability
 from nanny_ops.machine.procedure.applications import update
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.remedies import decision
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, packages_or_none
 from nanny_ops.protocol.logic import step_end
@@ -141,7 +142,7 @@ def of_stop(context: JobContext, run_result: RunResult) -> StepEnd | None:
         return None
     if not notes.leaves_half_installed:
         return StepEnd.INSTALLATION_REPAIRED
-    if rollback.possible(context) and _would_discard_little(context):
+    if decision.may_roll_back(context) and _would_discard_little(context):
         return StepEnd.INSTALLATION_STOPPED
     return StepEnd.INSTALLATION_STOPPED_LATE
 
@@ -165,7 +166,7 @@ def of_rollback(context: JobContext, *, has_succeeded: bool) -> StepEnd:
 
 
 def of_downgrade(run_result: RunResult) -> StepEnd:
-    """Return the end of a patch whose guest has passed its check after the downgrade of a suspect."""
+    """Return the end of a patch whose guest has passed its check after a downgrade."""
     if run_result.outcome in GOOD:
         return StepEnd.DOWNGRADED
     has_stopped = run_result.done is not None and bool(note.read(run_result.done.stdout).failed)

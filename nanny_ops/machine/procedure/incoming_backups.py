@@ -33,7 +33,7 @@ def note(context: JobContext) -> None:
 
 def _obstacle(context: JobContext) -> tuple[str, StepEnd] | None:
     storages = context.plan.served_storages
-    if not storages or context.plan.clone_only:
+    if not storages:
         return None
     try:
         reason = storage_server.running_backup(context.pve.api if context.pve else context.root, storages)

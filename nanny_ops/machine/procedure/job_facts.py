@@ -14,12 +14,14 @@ from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.kernel_trial import KernelTrial
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.outside_state import OutsideState
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Intake, Protection, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.readiness import ReadinessReport
 from nanny_ops.protocol.regression import RegressionCheck, ServiceUpdates
+from nanny_ops.protocol.remedies import Remedies
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.updater import Updater, UpdaterResult
 
@@ -40,6 +42,26 @@ class Breakdown(Struct, frozen=True, kw_only=True):
     lost: list[ServiceChange]
     evidence: list[SavedEvidence]
     suspects: list[Suspect]
+    watch: Watch | None = None
+    changes: list[ServiceChange] | None = None
+
+
+class RemedyState(Struct, frozen=True, kw_only=True):
+    """How far a job has got with the remedies for its broken guest."""
+
+    #: Recorded first, since the checks may pass again when the next supervisor comes.
+    cause: Failure
+    end: StepEnd
+    #: The sources of the updates for the two rounds of downgrades, the likeliest first.
+    suspects: list[str]
+    others: list[str]
+    #: Why a suspect is not among them.
+    refusal: str = ""
+    #: Whether a sign of a migration forbids the downgrades.
+    has_migrated: bool = False
+    #: Whether the state before them is kept; None until that was tried.
+    is_protected: bool | None = None
+    report: Remedies
 
 
 class LogEnds(Struct, frozen=True):
@@ -293,10 +315,10 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     still_downgraded: list[RecentUpdate] = field(default_factory=list)
     #: The pins that the target has at the end; None if no pin file was read.
     pins: list[str] | None = None
-    #: Of an automatic downgrade: its cause, and a sentence on each suspect that was tried in vain.
+    #: The failure that has led to the remedies, and their progress.
     breakdown: Breakdown | None = None
-    downgrades_in_vain: list[str] = field(default_factory=list)
-    #: How often the script was started for that, and the name of the last run that has changed packages.
+    remedies: RemedyState | None = None
+    #: How often they have started the script, and the name of the last run that has changed packages.
     downgrade_runs: int = 0
     downgrade_output: str = ""
 

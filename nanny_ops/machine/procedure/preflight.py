@@ -87,7 +87,7 @@ def _note_state(context: JobContext, pve: PveGuest) -> Literal["running", "stopp
 
 def _await_ha(context: JobContext, pve: PveGuest) -> None:
     """Wait until HA would stop and start the guest for a rollback, if the order may need one. Raises StepFailed."""
-    if context.plan.rollback != "auto" or context.plan.clone_only or context.plan.served_storages:
+    if context.plan.rollback != "auto" or context.plan.served_storages:
         return
     status = pve.status()
     if not ha.manages(status) or not storage_room.will_get_snapshot(context, pve):

@@ -18,10 +18,9 @@ from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import snapshot
-from nanny_ops.protocol.logic import health, way_back
+from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.health import Health
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import INSTALLATION, Protection
 from nanny_ops.protocol.text import clock
@@ -32,33 +31,6 @@ SECONDS = 4 * 3600.0
 PATIENCE = 1800.0
 #: Seconds between two attempts, and attempts to start the guest afterwards.
 PAUSE, STARTS = 30.0, 4
-
-
-def ways_back(context: JobContext, *, has_outside_changes: bool = False) -> list[Way]:
-    """Return the ways back that a job has."""
-    protection = context.journal.facts.protection
-    has_snapshot = protection is not None and protection.kind == "snapshot" and context.pve is not None
-    is_guest = context.job.vmid is not None
-    return way_back.of(
-        context.plan,
-        has_snapshot=has_snapshot,
-        has_outside_changes=has_outside_changes,
-        serves_storage=bool(context.plan.served_storages),
-        is_guest=is_guest,
-    )
-
-
-def possible(context: JobContext) -> bool:
-    """Return whether the plan allows a rollback and the job has a snapshot."""
-    return Way.ROLLBACK in ways_back(context)
-
-
-def has_changed_nothing(context: JobContext) -> bool:
-    """Return whether a rollback that has failed has left the guest running, with its disks as they were."""
-    facts = context.journal.facts
-    if facts.rolled_back or facts.rollback_task or context.pve is None:
-        return False
-    return context.pve.left_in() == "running"
 
 
 def roll_back(context: JobContext) -> str:

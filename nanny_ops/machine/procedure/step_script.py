@@ -1,13 +1,16 @@
 """Run a job's script in a step of its own, with other arguments or on another target."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from nanny_ops.machine.launch.integrity import sealed
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system.shebang import parse as parse_shebang
 from nanny_ops.machine.targets.script_run import RunResult
-from nanny_ops.machine.targets.target import Call, Target
+from nanny_ops.machine.targets.target import Call, RunState, Target
+
+#: Seconds between two looks at a script that a killed supervisor has left running.
+PAUSE = 5.0
 
 
 def run(context: JobContext, target: Target, step: str, arguments: Sequence[str]) -> RunResult:
@@ -30,3 +33,10 @@ def run(context: JobContext, target: Target, step: str, arguments: Sequence[str]
 def run_id(context: JobContext, step: str) -> str:
     """Return the ID by which a target knows the script of a step."""
     return f"{context.job.job_id}-{step}"
+
+
+def await_end(context: JobContext, step: str, wait: Callable[[float], None]) -> None:
+    """Wait for the run that a killed supervisor may have started; to end it would interrupt dpkg."""
+    until = context.pace.tick() + context.job.timeout_seconds
+    while context.target.run_state(run_id(context, step)) is RunState.RUNNING and context.pace.tick() < until:
+        wait(PAUSE)

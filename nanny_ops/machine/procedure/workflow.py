@@ -1,10 +1,10 @@
-"""Run the steps of a job: preflight, pull, protect, start, hooks, script, images, updaters, probes, rollback.
+"""Run the steps of a job: preflight, pull, protect, start, hooks, script, images, updaters, probes, remedies.
 
 The steps after the script always run to the end. If a supervisor is killed, the next one resumes after the script:
 the script, the hooks and the updaters are started at most once.
 
 ``ending.py`` names the end of a job, and the table in ``protocol/logic/step_end.py`` says what follows. The job asks
-that table in two places: :meth:`Workflow._conclude` for a rollback, :meth:`Workflow._release` for a needless snapshot.
+that table in two places: :meth:`Workflow._conclude` for the remedies, :meth:`Workflow._release` for a spare snapshot.
 """
 
 import operator
@@ -50,18 +50,21 @@ from nanny_ops.machine.procedure.downgrade import (
 from nanny_ops.machine.procedure.health import already_failed, dpkg_failure, readability, result, updater_suspects
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
+from nanny_ops.machine.procedure.migration import signs
 from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.pins import after_patch as pins
 from nanny_ops.machine.procedure.regressions import check as regression_check
 from nanny_ops.machine.procedure.regressions import start_period
+from nanny_ops.machine.procedure.remedies import decision, preparation
+from nanny_ops.machine.procedure.remedies import state as remedy_state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.updaters import listing as updater_listing
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.updaters import step as updater_step
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe, packages_or_none
 from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
-from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, MAX_PATHS, PatchReport
 from nanny_ops.protocol.probe import STATELESS
@@ -166,6 +169,7 @@ class Workflow:
             updater_results=updater_results.for_report(context),
             hooks=context.hooks,
             protection=protection.get_protection(context),
+            remedies=remedy_state.for_report(context),
             rolled_back=facts.rolled_back,
             discarded_seconds=facts.discarded_seconds if facts.rolled_back else None,
             kept_states=facts.kept_states,
@@ -216,6 +220,8 @@ class Workflow:
             self._step("baseline", lambda: probe.baseline(context))
             if not context.job.dry_run:
                 start_period.before_patch(context)
+        if preparation.may_downgrade(context) and not context.job.dry_run:
+            signs.note_before(context)
 
     def _gather(self) -> None:
         """Find what the job is to install beside the updates of its script, or in their place."""
@@ -262,8 +268,10 @@ class Workflow:
     def _after(self, run_result: RunResult) -> RunResult:
         """Run the steps after the script, whatever its outcome, and return the final result."""
         context = self.context
-        saving.remember(context, _output(run_result))
-        restoring.remember_checksums(context, _output(run_result))
+        if context.journal.facts.remedies is None:  # they have added to the record
+            saving.remember(context, _output(run_result))
+        if search_step.is_step(context):
+            restoring.remember_checksums(context, _output(run_result))
         run_result = self._update_applications(run_result)
         # From here on the result has an end only if nothing was changed, or if a check has named one.
         run_result = replace(run_result, end=ending.without_change(context, run_result))
@@ -380,7 +388,7 @@ class Workflow:
     def _why_out_of_sight(self, failure: RunResult | None) -> str:
         """Return why the checks prove nothing; empty if they have passed, or if their failure is the guest's own."""
         context = self.context
-        if context.journal.facts.rollback_cause is not None:  # our own rollback has stopped or locked it
+        if self._recorded_failure() is not None:  # it was seen while the guest was in sight
             return ""
         if failure is not None and failure.outcome is Outcome.CANCELLED:
             return ""
@@ -399,11 +407,11 @@ class Workflow:
     def _find_failure(self, run_result: RunResult) -> RunResult | None:
         """Run the steps that judge the change, and return the first failure."""
         context = self.context
+        if recorded := self._recorded_failure():
+            return recorded
         is_watched = context.journal.facts.baseline is not None
         if is_watched:
             checks.tell_the_watch(context, run_result)
-        if cause := context.journal.facts.rollback_cause:  # a rollback was begun; the probes may pass again by now
-            return RunResult(cause.outcome, cause.reason, end=StepEnd.UNHEALTHY)
         failure = None if is_watched else checks.failed_restart(run_result)
         if failure is None and run_result.outcome in CHANGED:
             failure = checks.post_hooks(context)
@@ -414,39 +422,50 @@ class Workflow:
         outcome, why = of_applications
         return replace(failure, reason=f"{why} {failure.reason}") if failure else RunResult(outcome, why)
 
+    def _recorded_failure(self) -> RunResult | None:
+        """Return the failure whose remedies an earlier supervisor has begun; the probes may pass again by now."""
+        facts = self.context.journal.facts
+        if (cause := facts.remedies.cause if facts.remedies else facts.rollback_cause) is None:
+            return None
+        return RunResult(cause.outcome, cause.reason, end=facts.remedies.end if facts.remedies else StepEnd.UNHEALTHY)
+
     def _conclude(self, run_result: RunResult, failure: RunResult | None) -> RunResult:
-        """Return the result of a change. This is where a job decides on its way back."""
+        """Return the result of a change, after the remedies that its failure calls for."""
+        context = self.context
         if failure is None:
             return self._recovered(run_result)
         end = ending.of_failure(failure)
-        if step_end.is_broken(end) and updater_results.has_run(self.context):
-            self.context.remember(suspects=updater_suspects.after_failure(self.context.journal.facts))
-        outside = guard.obstacle(self.context)
-        ways = []
-        if step_end.follows(end) is Next.UNDO:
-            ways = rollback.ways_back(self.context, has_outside_changes=bool(outside))
-        if Way.ROLLBACK in ways:
-            left = self._roll_back(run_result, failure)
-            if Way.DOWNGRADE not in ways or not rollback.has_changed_nothing(self.context):
-                return left
-        else:
-            left = _left_broken(run_result, replace(failure, end=end), outside)
-        if Way.DOWNGRADE in ways and (mended := self._downgrade(run_result, failure)):
-            return mended
-        return left
+        failure = replace(failure, end=end)
+        if step_end.is_broken(end) and updater_results.has_run(context) and context.journal.facts.remedies is None:
+            context.remember(suspects=updater_suspects.after_failure(context.journal.facts))
+        if step_end.follows(end) is not Next.UNDO:
+            return _left_broken(run_result, failure, guard.obstacle(context))
+        preparation.begin(context, failure, _output(run_result), can_recheck=self._can_recheck(failure))
+        while True:  # each round is tried once
+            match decision.next_remedy(context):
+                case (Remedy.DOWNGRADE_SUSPECTS | Remedy.DOWNGRADE_OTHERS) as remedy, _:
+                    automatic.attempt(context, remedy)
+                case Remedy.ROLL_BACK, _:
+                    return self._roll_back(run_result, failure)
+                case Remedy.ALERT, obstacle:
+                    automatic.reinstall_if_useless(context)
+                    end = StepEnd.FAILED if automatic.has_passed_check(context) else end
+                    return _left_broken(run_result, replace(failure, end=end), obstacle)
+                case _:
+                    return self._mended(run_result, failure)
 
-    def _downgrade(self, run_result: RunResult, failure: RunResult) -> RunResult | None:
-        """Return the result of a patch whose guest a downgrade has mended; else None."""
-        context = self.context
-        # Only the probes can be asked again; a hook, an image or an updater has failed for good.
-        checked = context.journal.ended("probe")
-        if checked is None or checked.outcome != "failed" or _failure_of_applications(context):
-            return None
-        if not automatic.mends(context, _output(run_result)):
-            return None
+    def _can_recheck(self, failure: RunResult) -> bool:
+        """Return whether the probes can judge a downgrade; a hook, an image or an updater has failed for good."""
+        checked = self.context.journal.ended("probe")
+        if checked is None or _failure_of_applications(self.context):
+            return False
+        return checked.outcome == "failed" or failure.end is StepEnd.INSTALLATION_STOPPED
+
+    def _mended(self, run_result: RunResult, failure: RunResult) -> RunResult:
+        """Return the result of a patch whose guest has passed its check after a downgrade."""
         run_result = self._recovered(run_result)
         script = "" if run_result.outcome in GOOD else f" Installation before the downgrade: {run_result.reason}"
-        return replace(run_result, reason=failure.reason + script, end=ending.of_downgrade(run_result))
+        return replace(run_result, reason=(failure.reason + script).strip(), end=ending.of_downgrade(run_result))
 
     def _recovered(self, run_result: RunResult) -> RunResult:
         """Return a success for a script that was partial only by services which the watch has seen come back."""
@@ -463,6 +482,7 @@ class Workflow:
 
     def _roll_back(self, run_result: RunResult, failure: RunResult) -> RunResult:
         context = self.context
+        automatic.show_first_failure(context)
         context.journal.note(rollback_cause=Failure(failure.outcome, failure.reason))
         earlier = context.journal.ended("rollback")
         if earlier is None or earlier.outcome not in ("ok", "failed"):
@@ -470,6 +490,7 @@ class Workflow:
             context.attempt("rollback", lambda: rollback.roll_back(context))
         back = context.journal.ended("rollback")
         context.journal.note(rolled_back=bool(context.journal.facts.rolled_back))
+        automatic.after_rollback(context)
         how = back.reason if back else "The result of the rollback could not be recorded."
         has_succeeded = back is not None and back.outcome == "ok"
         installation = f"Installation before the rollback: {reason.without_restarts(run_result)}"
@@ -506,12 +527,14 @@ def repair_options(context: JobContext) -> list[str]:
     No distribution supports a downgrade, so it is tried only where a rollback can follow it.
     """
     is_offered = PUT_BACK_MARK in context.job.script and not context.job.dry_run
-    return ["--put-back"] if is_offered and rollback.possible(context) else []
+    return ["--put-back"] if is_offered and decision.may_roll_back(context) else []
 
 
 def _left_broken(run_result: RunResult, failure: RunResult, obstacle: str) -> RunResult:
     words = [failure.reason, obstacle]
-    words.append(f"Result of the update: {run_result.reason}" if failure.reason else run_result.reason)
+    words.append(
+        f"Result of the update: {run_result.reason}" if failure.reason and run_result.reason else run_result.reason
+    )
     # A script that has failed itself keeps its outcome, which says more.
     worse = failure if run_result.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else run_result
     return replace(run_result, outcome=worse.outcome, reason=" ".join(filter(None, words)), end=failure.end)

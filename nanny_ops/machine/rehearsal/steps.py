@@ -23,7 +23,6 @@ from nanny_ops.machine.rehearsal.trial import Trial
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import PCT_TIMEOUT, Target, folder
 from nanny_ops.protocol.logic.progress import REHEARSAL_STEPS
-from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.rehearsal import MAX_VERSIONS, TURN, Rehearsal
@@ -33,7 +32,6 @@ CHECK, DOWNLOAD, CLONE, BOOT, SCRIPT, REBOOT, PROBE, REMOVE = REHEARSAL_STEPS
 #: Outcomes of a download that a patch would have had too.
 _OF_ANY_PATCH = (Outcome.BLOCKED, Outcome.QUARANTINED, Outcome.DISK_FULL, Outcome.UNTESTED, Outcome.CANCELLED)
 _OWN = (Outcome.NOT_REHEARSED, Outcome.REHEARSAL_FAILED, Outcome.CANCELLED)
-_ONLY_A_TRY = "This was a test installation in the search for the faulty update; the guest was not changed."
 
 
 @dataclass(frozen=True)
@@ -49,11 +47,6 @@ class RehearsalSteps:
 
         Raises StepFailed unless the original may be changed.
         """
-        self._rehearse(prepare)
-        if self.context.plan.clone_only:
-            raise StepFailed(Outcome.NOTHING_TO_DO, _ONLY_A_TRY, says_unchanged=True)
-
-    def _rehearse(self, prepare: Callable[[], None]) -> None:
         self._step(CHECK, self._check)
         prepare()
         context, pve = self.context, admission.check_order(self.context)
@@ -104,10 +97,6 @@ class RehearsalSteps:
             unproven=facts.unproven,
             left=facts.clone_left[:4096],
         )
-        if self.context.plan.clone_only and run_result.outcome is Outcome.REHEARSAL_FAILED:  # an answer, no failure
-            reason = f"{_ONLY_A_TRY} The clone broke: {found.reason}"
-            run_result = replace(run_result, outcome=Outcome.NOTHING_TO_DO, reason=reason)
-            report = replace(report, end=StepEnd.NOTHING_TO_DO.value)
         words = [run_result.reason, found.summary() if found.result == "passed" else "", found.left]
         return replace(run_result, reason=" ".join(filter(None, words))), replace(report, rehearsal=found)
 

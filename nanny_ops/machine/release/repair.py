@@ -14,11 +14,11 @@ from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import ending, hook, rollback, step_script
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
+from nanny_ops.machine.procedure.remedies import decision
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.release import network, reboot
 from nanny_ops.machine.targets.script_run import RunResult
-from nanny_ops.machine.targets.target import RunState
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import WATCH
@@ -28,8 +28,8 @@ from nanny_ops.protocol.repair_wait import MAX_LINE, MAX_LINES, MAX_WAITS, Repai
 from nanny_ops.protocol.text import clock, duration
 from nanny_ops.protocol.text.plural import first_of
 
-#: Seconds between two looks for a decision, and at a script that a killed supervisor has left running.
-PAUSE, SCRIPT_PAUSE = 1.0, 5.0
+#: Seconds between two looks for a decision.
+PAUSE = 1.0
 #: Suspects that are named.
 NAMED = 5
 #: The steps that judge the upgraded guest; they run again after each repair.
@@ -45,7 +45,7 @@ def may_wait(context: JobContext, failure: RunResult) -> bool:
     """Return whether a failure is one that the job would roll back, and may first wait with."""
     facts = context.journal.facts
     rolls_back = step_end.follows(ending.of_failure(failure)) is Next.UNDO
-    is_due = rolls_back and facts.rollback_cause is None and rollback.possible(context)
+    is_due = rolls_back and facts.rollback_cause is None and decision.may_roll_back(context)
     return is_due and _seconds(context) > 0 and facts.repair_waits < MAX_WAITS
 
 
@@ -99,7 +99,7 @@ def resume(context: JobContext) -> RunResult:
 
     def work() -> str:
         if was_begun:
-            _await_script(context, name)
+            step_script.await_end(context, name, context.wait)
         results.append(done := step_script.run(context, context.target, name, [*context.job.argv, "--resume"]))
         if done.outcome not in GOOD:
             raise StepFailed(done.outcome, done.reason)
@@ -130,11 +130,11 @@ def _describe(context: JobContext, failure: RunResult, run_result: RunResult) ->
 def _await_decision(context: JobContext, open_wait: RepairWait) -> str:
     """Return once a person continues the upgrade. Raises StepFailed for any other end."""
     until = clock.parse_stamp(open_wait.until)
-    while (decision := repair_decision.read(context.directory, open_wait.number)) is None:
+    while (answer := repair_decision.read(context.directory, open_wait.number)) is None:
         if context.now() >= until:
             raise StepFailed(Outcome.UNHEALTHY, f"Nobody continued it within {duration.write(_seconds(context))}.")
         context.wait(PAUSE)
-    if decision.action == "rollback":
+    if answer.action == "rollback":
         raise StepFailed(Outcome.UNHEALTHY, "A user chose the rollback.")
     return "A user has continued the upgrade."
 
@@ -165,14 +165,6 @@ def _forget_verdict(context: JobContext, number: int) -> None:
         suspects=[],
     )
     context.probes[:] = [result for result in context.probes if result.stage != "after"]
-
-
-def _await_script(context: JobContext, name: str) -> None:
-    """Wait for the run that a killed supervisor has started; to end it would interrupt dpkg."""
-    until = context.pace.tick() + context.job.timeout_seconds
-    run_id = step_script.run_id(context, name)
-    while context.target.run_state(run_id) is RunState.RUNNING and context.pace.tick() < until:
-        context.wait(SCRIPT_PAUSE)
 
 
 def add_to_output(context: JobContext) -> None:

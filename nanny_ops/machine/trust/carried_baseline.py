@@ -25,7 +25,8 @@ def bounded(job: ScriptJob, policy: Policy, now: datetime) -> ScriptJob:
 
 
 def _allowed(job: ScriptJob, packed: str, policy: Policy, now: datetime) -> CarriedBaseline | None:
-    if job.vmid is None or not job.dry_run or len(packed) > MAX_BASELINE:
+    is_later = job.dry_run or (job.plan is not None and job.plan.undo is not None)
+    if job.vmid is None or not is_later or len(packed) > MAX_BASELINE:
         return None
     target = str(job.vmid)
     # A check asks the guest's servers and runs the admin's checks, which otherwise only a patch brings about.

@@ -54,6 +54,8 @@ def bounded(job: ScriptJob, policy: Policy) -> ScriptJob:
     """
     if job.pins is not None:
         job = replace(job, pins=replace(job.pins, may_add=not _refusal_of_policy(policy, job)))
+    if job.plan is not None and job.plan.undo is not None and _refusal_of_policy(policy, job):
+        return replace(job, plan=replace(job.plan, save_packages=False))  # its sender has chosen the time and the patch
     if job.plan is None or (policy.downgrades and job.plan.downgrade is None and job.plan.release_upgrade is None):
         return job
-    return replace(job, plan=replace(job.plan, save_packages=False, auto_downgrade=False))
+    return replace(job, plan=replace(job.plan, save_packages=False))

@@ -50,6 +50,7 @@ class Reason(StrEnum):
     OUTSIDE_CHANGES = auto()
     SHARED_VOLUME = auto()
     STATE_NOT_KEPT = auto()
+    IN_DOUBT = auto()
 
 
 class Choice(NamedTuple):
@@ -68,6 +69,8 @@ class Facts:
     #: Whether an earlier task of this run has rolled the guest back.
     was_rolled_back: bool = False
     works: bool = False
+    #: Whether the check after a downgrade could not tell. Doubt never rolls back.
+    is_in_doubt: bool = False
     is_running: bool = True
     #: The numbers of suspected updates and of other updates that a downgrade can undo.
     suspects: int = 0
@@ -91,6 +94,8 @@ def choose(facts: Facts, tried: Collection[Remedy] = ()) -> Choice:
         return Choice(Remedy.BISECT if _may_bisect(facts, tried) else Remedy.NONE, Reason.REPAIRED)
     if not facts.is_allowed:
         return Choice(Remedy.ALERT, Reason.SWITCHED_OFF)
+    if facts.is_in_doubt:
+        return Choice(Remedy.ALERT, Reason.IN_DOUBT)
     if Remedy.ROLL_BACK in tried:
         return Choice(Remedy.ALERT, Reason.ROLLED_BACK_BEFORE)
     if (why := _why_no_downgrade(facts, tried)) is None:

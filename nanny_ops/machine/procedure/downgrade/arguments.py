@@ -21,14 +21,20 @@ _UNREAD = (
 )
 
 
-def to_install(context: JobContext, entries: Sequence[Entry], lost: Iterable[str] = ()) -> list[str]:
-    """Return the options that take updates back; ``lost`` are services that this job has seen fail."""
+def to_install(
+    context: JobContext, entries: Sequence[Entry], lost: Iterable[str] = (), *, restarts: bool = False
+) -> list[str]:
+    """Return the options that take updates back; ``lost`` are services that this job has seen fail.
+
+    With ``restarts`` they are restarted even if the order asks for no restarts.
+    """
     options = [
         f"--downgrade={one.name}={one.version}={one.old_version}={entry.checksums.get(one.name, '')}"
         for entry in entries
         for one in entry.update.packages
     ]
-    if "--restart-services" in context.job.argv and (names := sorted({*lost, *_to_restart(context, entries)})):
+    restarts = restarts or "--restart-services" in context.job.argv
+    if restarts and (names := sorted({*lost, *_to_restart(context, entries)})):
         options.append("--restart-also=" + ",".join(names))
     return options
 

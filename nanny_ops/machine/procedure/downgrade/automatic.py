@@ -1,48 +1,115 @@
-"""Downgrade the likely suspect of a guest that its patch has broken, and that cannot be rolled back.
+"""Downgrade the updates of a broken guest while it runs, and check it against its state before the patch.
 
-Each suspect is downgraded and the guest is checked again, against its state before the patch. If the failure stays,
-the update is installed again, since it may be a security fix, and the next suspect has its turn. The script finishes
-a run that was killed, so the next supervisor just begins the present suspect anew.
+There are two rounds: the suspects, and then all other updates that allow it. The state of the guest is kept before the
+first, and its data is compared after each. The script finishes a run that was killed, so the next supervisor just
+begins the present round anew. A round that has begun is not cancelled, since that would interrupt dpkg.
 """
 
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import asdict, replace
 from functools import partial
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import probe, script_record, step_script, target_query
-from nanny_ops.machine.procedure.downgrade import arguments, saving
-from nanny_ops.machine.procedure.downgrade.record import Entry
+from nanny_ops.machine.procedure.downgrade import arguments, installed, restoring, saving
+from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import result, sample
 from nanny_ops.machine.procedure.health.activity.databases import DATABASE
+from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Breakdown
+from nanny_ops.machine.procedure.kept_state import patch_job
+from nanny_ops.machine.procedure.migration import data_copy, signs
+from nanny_ops.machine.procedure.migration.data_files import Listing
+from nanny_ops.machine.procedure.remedies import state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
+from nanny_ops.machine.trust.downgrade import STEP_MARK
 from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.logic import health
+from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import RemainingPackage, Suspect
+from nanny_ops.protocol.outside_state import MAX_NAMED
+from nanny_ops.protocol.patch_report import MAX_STEPS, RemainingPackage, Suspect
 
-STEP = "downgrade"
+KEEP, REINSTALL = "keep-state", "reinstall"
+ROUNDS = {Remedy.DOWNGRADE_SUSPECTS: "downgrade", Remedy.DOWNGRADE_OTHERS: "downgrade-others"}
 #: The options of the patch that its downgrade gets too.
-_PASSED_ON = ("--restart-services", "--restart-except=", "--lock-timeout=", "--inventory=")
+_PASSED_ON = ("--restart-except=", "--lock-timeout=", "--inventory=")
 #: A run that is partial has installed all, and a service has not started again.
 _INSTALLED = GOOD | {Outcome.PARTIAL}
 
 
-def mends(context: JobContext, stdout: bytes) -> bool:
-    """Try the suspects of a failed health check, and return whether the guest then passes; the step says how."""
-    earlier = context.journal.ended(STEP)
-    if earlier is None or earlier.outcome == "unknown":
-        context.attempt(STEP, partial(_try_suspects, context, stdout))
-    step = context.journal.ended(STEP)
-    return step is not None and step.outcome == "ok"
+def attempt(context: JobContext, remedy: Remedy) -> None:
+    """Run one round, or find that the guest's state cannot be kept for it; either changes the next choice."""
+    if state.of(context).is_protected is None:
+        context.attempt(KEEP, partial(_keep_state, context))
+        state.change(context, is_protected=_is_ok(context, KEEP))
+        if not state.of(context).is_protected:
+            return
+    _once(context, ROUNDS[remedy], partial(_round, context, remedy))
+    is_repaired = _is_ok(context, ROUNDS[remedy]) and not is_in_doubt(context)
+    # The later checks have saved evidence of their own.
+    context.remember(evidence=_first(context).evidence, suspects=_suspects(context, is_repaired=is_repaired))
+    state.report(context, tried=[*state.of(context).report.tried, remedy.value])
+
+
+def has_passed_check(context: JobContext) -> bool:
+    """Return whether a round has ended with a check that found no failure."""
+    tried = state.of(context).report.tried
+    return any(remedy in tried and _is_ok(context, name) for remedy, name in ROUNDS.items())
+
+
+def is_in_doubt(context: JobContext) -> bool:
+    """Return whether the last check could not read the guest, or could not judge what had failed."""
+    watch, changes = result.watch(context), result.changes(context)
+    if watch is None or watch.result != "unknown":
+        return False
+    failed = {change.name for change in _first(context).lost}
+    return changes is None or any(change.name in failed for change in changes)
+
+
+def show_first_failure(context: JobContext) -> None:
+    """Put the check of the patch back in place of those of its downgrades; a rollback is compared with that."""
+    first = _first(context)
+    if context.journal.facts.downgrade_runs and not context.journal.begun("rollback"):
+        context.remember(evidence=first.evidence, suspects=first.suspects)
+        if first.watch is not None:
+            context.remember(watch_after=first.watch, changes_after=first.changes)
+
+
+def after_rollback(context: JobContext) -> None:
+    """Record that no update is downgraded any more, so that no search tries to install it again."""
+    if context.journal.facts.rolled_back and context.journal.facts.downgraded:
+        try:
+            _settle(context, [])
+        except OSError as error:  # a mark that stays only hides earlier updates
+            context.log(error)
+
+
+def reinstall_if_useless(context: JobContext) -> None:
+    """Install the downgraded updates again unless that has done any good, since they may be security fixes."""
+    undo, changes = context.plan.undo, result.changes(context)
+    has_helped = has_passed_check(context) or (
+        changes is not None and health.has_regained(_first(context).lost, changes)
+    )
+    # Only the admin can tell which version may touch data that a downgrade has damaged.
+    is_undecided = state.of(context).has_migrated or (undo is not None and undo.for_clients)
+    if context.journal.facts.downgraded and not has_helped and not is_undecided:
+        _once(context, REINSTALL, partial(_reinstall, context))
 
 
 def summary(context: JobContext) -> str:
     """Return what was tried, or why nothing was; empty for a job that had no need."""
-    step = context.journal.ended(STEP)
-    return step.reason if step else ""
+    steps = [context.journal.ended(name) for name in (KEEP, *ROUNDS.values(), REINSTALL)]
+    words = [step.reason for step in steps if step and not (step.name == KEEP and step.outcome == "ok")]
+    if (now := context.journal.facts.remedies) is not None and not has_passed_check(context):
+        words.insert(0, now.refusal)
+    return " ".join(filter(None, words))
 
 
 def last_output(context: JobContext) -> bytes:
@@ -53,7 +120,7 @@ def last_output(context: JobContext) -> bytes:
 
 def amended(context: JobContext, patch: note.Notes) -> note.Notes:
     """Return the notes of a patch with the state in which its downgrade has left the guest."""
-    if not (stdout := last_output(context)):
+    if context.journal.facts.rolled_back or not (stdout := last_output(context)):
         return patch
     now = note.read(stdout)
     held = [
@@ -76,64 +143,138 @@ def amended(context: JobContext, patch: note.Notes) -> note.Notes:
     )
 
 
-def _try_suspects(context: JobContext, stdout: bytes) -> str:
-    """Raise StepFailed, MachineError or OSError unless a downgrade mends the guest."""
-    facts = context.journal.facts
-    first = facts.breakdown or Breakdown(
-        lost=[change for change in result.changes(context) or () if change.lost],
-        evidence=facts.evidence,
-        suspects=facts.suspects,
-    )
-    context.journal.note(breakdown=first)
-    entries, why_no_more = _suspects(context, stdout, first.suspects)
+def _once(context: JobContext, name: str, work: Callable[[], str]) -> None:
+    earlier = context.journal.ended(name)
+    if earlier is None or earlier.outcome == "unknown":
+        context.attempt(name, work)
+
+
+def _is_ok(context: JobContext, name: str) -> bool:
+    step = context.journal.ended(name)
+    return step is not None and step.outcome == "ok"
+
+
+def _first(context: JobContext) -> Breakdown:
+    return context.journal.facts.breakdown or Breakdown(lost=[], evidence=[], suspects=[])
+
+
+def _entries(context: JobContext, sources: Sequence[str]) -> list[Entry]:
+    """Return the recorded updates of the patch in the order of their sources. Raises OSError."""
+    own = {
+        one.update.source: one for one in Record.of(context).read() if one.update.patch_id == state.patch_id(context)
+    }
+    return [own[source] for source in sources if source in own]
+
+
+def _keep_state(context: JobContext) -> str:
+    """Keep the whole guest, or else a copy of the folders that may hold the updates' data. Raises StepFailed."""
+    now = state.of(context)
+    folders = signs.folders_of(context, [one.update for one in _entries(context, [*now.suspects, *now.others])])
     try:
-        for entry in entries[len(facts.downgrades_in_vain) :]:
-            context.check_cancelled()
-            if not (why := _try(context, entry, first)):
-                return f"Downgraded to {downgrade.old_versions([entry.update])}, since it could not be rolled back."
-            context.journal.note(downgrades_in_vain=[*context.journal.facts.downgrades_in_vain, why])
-    finally:  # the later checks have saved evidence of their own
-        context.remember(evidence=first.evidence, suspects=_named(context, first.suspects))
-    raise StepFailed(Outcome.UNHEALTHY, " ".join([*context.journal.facts.downgrades_in_vain, why_no_more]).strip())
+        kept = f"The state before the downgrade is kept as {patch_job.keep_before_downgrade(context).name}."
+    except StepFailed as error:
+        try:
+            return _copy_data(context, folders)
+        except StepFailed as copy_error:
+            why = f"Nothing was downgraded. {error.problem.reason} {copy_error.problem.reason}"
+            raise StepFailed(Outcome.UNPROTECTED, why) from copy_error
+    if context.journal.facts.outside_state is not None:  # no snapshot has the files on bind mounts and shares
+        try:
+            _copy_data(context, folders)
+        except StepFailed as error:
+            context.notes.append(f"The kept state lacks the data on bind mounts and shares. {error.problem.reason}")
+    return kept
 
 
-def _suspects(context: JobContext, stdout: bytes, named: list[Suspect]) -> tuple[list[Entry], str]:
-    """Return the updates to try, and why there are no more; a package that dpkg could not install comes first."""
-    entries = {entry.update.source: entry for entry in saving.of_run(context, stdout)}
-    names = [*(one.name for one in note.read(stdout).failed), *(one.name for one in named)]
-    sources, why = downgrade.unattended(names, [entry.update for entry in entries.values()], context.now())
-    return [entries[source] for source in sources], why
+def _copy_data(context: JobContext, folders: Listing | None) -> str:
+    if folders is None:
+        raise StepFailed(Outcome.UNPROTECTED, "The guest's data folders could not be listed.")
+    if not folders:
+        return "The guest's state cannot be kept, but no data folder of these updates was found."
+    state.report(context, data_copy=data_copy.make(context, list(folders)))
+    return f"The data folders were copied to {state.of(context).report.data_copy} in the guest."
 
 
-def _try(context: JobContext, entry: Entry, first: Breakdown) -> str:
-    """Return why the downgrade of an update has not mended the guest; empty if it has. Raises StepFailed."""
-    source = entry.update.source
-    back = _install(context, entry, first)
-    if back.outcome not in _INSTALLED:
-        if back.done is not None and note.read(back.done.stdout).refusal:
-            return f"{source} could not be downgraded: {note.read(back.done.stdout).refusal}"
-        raise StepFailed(Outcome.UNHEALTHY, f"The downgrade of {source} failed. {back.reason}")
-    context.journal.note(downgraded=[entry.update])
-    if _passes_check(context):
-        changed = context.journal.facts.changed_packages
-        context.remember(changed_packages={name: new for name, new in changed.items() if not entry.update.has(name)})
+def _round(context: JobContext, remedy: Remedy) -> str:
+    """Raise StepFailed, MachineError or OSError unless the guest passes its check after the downgrade."""
+    now = state.of(context)
+    is_last = remedy is Remedy.DOWNGRADE_OTHERS
+    entries = _entries(context, [*now.suspects, *(now.others if is_last else ())])
+    versions = downgrade.old_versions(one.update for one in entries)
+    if why := _downgrade(context, entries):
+        # All updates together may succeed where the suspects alone could not.
+        state.change(context, suspects=[], others=[*now.suspects, *now.others] if now.others and not is_last else [])
+        raise StepFailed(Outcome.UNHEALTHY, f"The downgrade to {versions} failed. {why}")
+    _compare_data(context)
+    if note.read(last_output(context)).leaves_half_installed or not _passes_check(context):
+        raise StepFailed(Outcome.UNHEALTHY, f"The failure persisted after a downgrade to {versions}.")
+    return f"Downgraded to {versions}."
+
+
+def _downgrade(context: JobContext, entries: Sequence[Entry]) -> str:
+    """Install the previous versions, and return why that has failed; empty if it has not."""
+    if not entries:
+        return "The node's record no longer has these updates."
+    earlier = context.journal.facts.downgraded
+    Record.of(context).mark_downgraded(entries)
+    context.journal.note(downgraded=[one.update for one in entries])
+    back = _install(context, entries)
+    if back.outcome in _INSTALLED:
         return ""
-    in_vain = f"The failure persisted after a downgrade of {source}"
-    again = _reversed(entry, note.read(back.done.stdout if back.done else b""))
-    if again is None or _install(context, again, first).outcome not in _INSTALLED:
-        raise StepFailed(Outcome.UNHEALTHY, f"{in_vain}, and that update could not be installed again.")
-    context.journal.note(downgraded=[])
-    return f"{in_vain}, so that update is installed again."
+    if refusal := note.read(back.done.stdout if back.done else b"").refusal:
+        _settle(context, earlier)
+        return refusal
+    _settle(context, _still_downgraded(context))
+    return back.reason
 
 
-def _install(context: JobContext, entry: Entry, first: Breakdown) -> RunResult:
-    number = context.journal.facts.downgrade_runs + 1
-    context.journal.note(downgrade_runs=number)  # a target starts each name only once
-    name = f"{STEP}-{number}"
+def _reinstall(context: JobContext) -> str:
+    entries = _entries(context, [one.source for one in context.journal.facts.downgraded])
+    forward = restoring.reversed_entries(context, entries, installed.read(context, entries))
+    if not any(one.update.packages for one in forward):  # the script would install all updates
+        raise StepFailed(Outcome.UNHEALTHY, "The updates were not installed again: their packages have been removed.")
+    again = _install(context, forward)
+    if again.outcome not in _INSTALLED:
+        _settle(context, _still_downgraded(context))
+        raise StepFailed(Outcome.UNHEALTHY, f"The updates could not be installed again. {again.reason}")
+    _settle(context, [])
+    return "The updates are installed again."
+
+
+def _still_downgraded(context: JobContext) -> list[RecentUpdate]:
+    """Return the updates that a failed run has left downgraded, wholly or in part. Raises StepFailed."""
+    entries = _entries(context, [one.source for one in context.journal.facts.downgraded])
+    present = installed.read(context, entries)
+    return [one.update for one in entries if restoring.pending_packages(one, present)]
+
+
+def _settle(context: JobContext, downgraded: list[RecentUpdate]) -> None:
+    """Record that only these of the job's updates are downgraded. Raises OSError."""
+    back = {(one.source, one.patch_id) for one in context.journal.facts.downgraded}
+    back -= {(one.source, one.patch_id) for one in downgraded}
+    context.journal.note(downgraded=downgraded)
+    Record.of(context).change(
+        lambda one: replace(one, downgraded=[]) if (one.update.source, one.update.patch_id) in back else one
+    )
+
+
+def _install(context: JobContext, entries: Sequence[Entry]) -> RunResult:
+    """Run the script. It restarts services also if the patch did not, since the alternative is a rollback."""
+    number = context.journal.facts.downgrade_runs
+    if number:
+        step_script.await_end(context, f"downgrade-{number}", context.pace.sleep)
+    context.journal.note(downgrade_runs=number + 1)  # a target starts each name only once
+    name = f"downgrade-{number + 1}"
     options = [option for option in context.job.argv if option.startswith(_PASSED_ON)]
-    options += [*saving.options(context), *arguments.to_install(context, [entry], _lost_services(first))]
-    run_result = step_script.run(context, context.target, name, options)
-    if run_result.outcome in _INSTALLED or (run_result.done and packages_or_none(run_result.done.stdout)):
+    options += ["--restart-services", *saving.options(context)]
+    if STEP_MARK in context.job.script:  # then no saved package has to make room; a later round may need it
+        options.append("--downgrade-step=")
+    options += arguments.to_install(context, entries, _lost_services(_first(context)), restarts=True)
+    steadfast = replace(context, scripts=replace(context.scripts, ignores_cancel=True))
+    run_result = step_script.run(steadfast, context.target, name, options)
+    stdout = run_result.done.stdout if run_result.done else b""
+    restoring.remember_checksums(context, stdout)
+    if run_result.outcome in _INSTALLED or packages_or_none(stdout):
         context.journal.note(downgrade_output=name)
     return run_result
 
@@ -144,16 +285,49 @@ def _lost_services(first: Breakdown) -> list[str]:
     return [*names, *(change.name for change in first.lost if change.kind == "service")]
 
 
+def _compare_data(context: JobContext) -> None:
+    """Record which data files the downgrade has left smaller. Raises StepFailed if one looks destroyed."""
+    found = signs.after_downgrade(context, context.journal.facts.downgraded)
+    state.report(context, compared_files=found.compared, smaller_files=found.smaller[:MAX_NAMED])
+    if found.destroyed:
+        sign = f"{found.destroyed[0]} lost data when the previous version was installed."
+        signs.mark(context, state.patch_id(context), dict.fromkeys(found.owners, sign))
+        unsafe = {
+            one.name
+            for update in downgrade.named(context.journal.facts.downgraded, found.owners)
+            for one in update.packages
+        }
+        reversible = [name for name in state.of(context).report.reversible if name not in unsafe]
+        report = replace(state.of(context).report, migration=sign, reversible=reversible)
+        state.change(context, has_migrated=True, report=report)
+        raise StepFailed(Outcome.UNHEALTHY, sign)
+
+
 def _passes_check(context: JobContext) -> bool:
-    """Run the probes again. The logs still have the errors of the update, so only later lines count from now on."""
+    """Run the probes again, and compare the data once more, since a service may take a while to start."""
+    first, packages = list(context.probes), context.journal.facts.changed_packages
+    _renew_baseline(context)
+    results = probe.run_until_healthy(context, "after", check_cancelled=False)
+    context.probes[:] = first
+    _compare_data(context)
+    if probe.newly_unhealthy(context, results):
+        context.remember(changed_packages=packages)
+        return False
+    context.probes[:] = [*(found for found in first if found.stage != "after"), *results]
+    return True
+
+
+def _renew_baseline(context: JobContext) -> None:
+    """Prepare a full watch of the downgraded guest. The logs have the update's errors, so only new lines count."""
+    facts = context.journal.facts
+    kept = {name: new for name, new in facts.changed_packages.items() if not downgrade.named(facts.downgraded, [name])}
+    context.journal.note(changed_packages=kept, reboot_follows=False)
     if (baseline := health_baseline.of_job(context)) is not None:
-        now = sample.parse(target_query.run_queries(context.target, sample.queries(None, read_only=True)))
-        context.journal.note(baseline=asdict(replace(baseline, before=_with_log_ends(baseline.before, now))))
-    failed = [found for found in context.probes if found.stage == "after"]
-    results = probe.run_until_healthy(context, "after")
-    for found in failed:
-        context.probes.remove(found)
-    return not probe.newly_unhealthy(context, results)
+        with suppress(MachineError):  # the watch says what follows from a guest that cannot be read
+            now = sample.parse(target_query.run_queries(context.target, sample.queries(None, read_only=True)))
+            baseline = replace(baseline, before=_with_log_ends(baseline.before, now))
+        until = context.now().timestamp() + STARTS_FOR
+        context.journal.note(baseline=asdict(replace(baseline, starts_until=until, last=None, counts=[])))
 
 
 def _with_log_ends(before: sample.Look, later: sample.Look) -> sample.Look:
@@ -163,22 +337,12 @@ def _with_log_ends(before: sample.Look, later: sample.Look) -> sample.Look:
     return replace(before, rows=[*ends, *(row for row in before.rows if not row.startswith(tags))])
 
 
-def _reversed(entry: Entry, back: note.Notes) -> Entry | None:
-    """Return the entry that undoes a downgrade; None if that had no room to save the new versions."""
-    checksums = {name: saved.sha256 for name, saved in back.saved.items()}
-    if not all(checksums.get(one.name) for one in entry.update.packages if one.version):
-        return None
-    packages = [replace(one, old_version=one.version, version=one.old_version) for one in entry.update.packages]
-    return replace(entry, update=replace(entry.update, packages=packages), checksums=checksums)
-
-
-def _named(context: JobContext, suspects: list[Suspect]) -> list[Suspect]:
-    """Return the suspects: only the downgraded packages if the failure has ended without them."""
-    watch = result.watch(context)
-    is_unknown = watch is not None and watch.result == "unknown"
+def _suspects(context: JobContext, *, is_repaired: bool) -> list[Suspect]:
+    """Return the downgraded packages after a repair, the likeliest first; else the suspects of the patch."""
+    first = _first(context).suspects
     packages = [one for update in context.journal.facts.downgraded for one in update.packages if one.is_upgrade]
-    if not packages or is_unknown or probe.newly_unhealthy(context, context.probes):
-        return suspects
-    order = [one.name for one in suspects] + [one.name for one in packages]
-    packages.sort(key=lambda one: order.index(one.name))
-    return [Suspect(name=one.name, version=one.version, why=downgrade.LEFT) for one in packages]
+    if not is_repaired:
+        return first
+    places = {one.name: place for place, one in enumerate(first)}
+    packages.sort(key=lambda one: places.get(one.name, len(places)))
+    return [Suspect(name=one.name, version=one.version, why=downgrade.LEFT) for one in packages][:MAX_STEPS]

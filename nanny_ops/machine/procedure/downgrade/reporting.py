@@ -17,7 +17,7 @@ def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> 
     """Return a report with what is not saved, what was downgraded, and what can be; ``stdout`` is the script's."""
     cautions = saving.cautions(context, stdout)
     watch, breakdown = report.watch, context.journal.facts.breakdown
-    if watch is not None and breakdown is not None and context.journal.facts.downgraded:
+    if watch is not None and breakdown is not None and context.journal.facts.downgrade_runs:
         watch = replace(watch, lost=breakdown.lost[:MAX_STEPS])
     return replace(
         report,
@@ -35,6 +35,14 @@ def packages(context: JobContext, changes: Sequence[PackageChange]) -> list[Pack
         restored = {package.name for update in context.journal.facts.restored for package in update.packages}
         older = {one.name for one in changes if one.action == "upgrade"} - restored
         return [replace(one, action=ACTION, security=None) if one.name in older else one for one in changes]
+    if context.journal.facts.rolled_back:
+        return list(changes)
+    if context.plan.undo is not None:
+        undone = [one for update in context.journal.facts.downgraded for one in update.packages]
+        return [
+            PackageChange(name=one.name, version=one.old_version, old_version=one.version, action=ACTION)
+            for one in undone
+        ]
     names = {package.name for update in context.journal.facts.downgraded for package in update.packages}
     return [one for one in changes if one.name not in names]
 

@@ -48,9 +48,7 @@ def reversed_entries(context: JobContext, entries: Sequence[Entry], state: Insta
 
 
 def remember_checksums(context: JobContext, stdout: bytes) -> None:
-    """Record the checksums of the packages that a step has saved; a file that is saved anew gets a new one."""
-    if context.plan.downgrade is None or not context.plan.downgrade.is_search_step:
-        return
+    """Record the checksums of the packages that a downgrade has saved; a file that is saved anew gets a new one."""
     saved = {(name, one.package.old_version): one.sha256 for name, one in note.read(stdout).saved.items() if one.sha256}
 
     def with_checksums(entry: Entry) -> Entry:

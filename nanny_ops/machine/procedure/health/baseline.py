@@ -110,6 +110,8 @@ def of_job(context: JobContext) -> Baseline | None:
     facts = context.journal.facts
     if facts.baseline is not None:
         baseline = msgspec.convert(facts.baseline, Baseline)
+        if context.plan.undo is not None:  # it is that of an earlier job, with its images and applications
+            return replace(baseline, packages=facts.changed_packages)
         baseline = replace(baseline, applications=updater_suspects.of_job(facts))
         return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
     if why := facts.unread_before.get(SERVICES):

@@ -34,7 +34,7 @@ _UNIT = re.compile(r"[A-Za-z0-9:_.@\\-]+")
 def for_result(context: JobContext) -> str:
     """Return the packed baseline of a job; empty unless it has changed a guest that can move to another node."""
     facts = context.journal.facts
-    if context.job.vmid is None or context.job.dry_run or context.plan.release_upgrade is not None:
+    if context.job.vmid is None or context.job.dry_run or context.plan.release_upgrade or context.plan.undo:
         return ""
     # A job that lost sight of its guest has no watch, and needs the later check most.
     has_run_script = facts.script_begun and facts.script_outcome not in (Outcome.NOTHING_TO_DO, Outcome.UNTESTED)
@@ -49,6 +49,17 @@ def for_result(context: JobContext) -> str:
         return ""
     # The history of a guest stays on its node, so the next one cannot know what comes and goes by itself.
     return pack(replace(baseline, unsteady=sorted(health_baseline.unsteady(context, baseline))))
+
+
+def for_check(context: JobContext, patch_id: str) -> Baseline | None:
+    """Return the baseline of an earlier patch; None if the node has none, and the order has brought none."""
+    store = BaselineStore.of(context)
+    # The node's own comes first, since nobody can have forged it. Both have the same look before the patch.
+    own = store.read(context.job.vmid, patch_id)
+    if own is not None or context.plan.carried is None:
+        return own
+    # An earlier check on this node has stored the carried one with its last look, which is newer.
+    return store.read(context.job.vmid, patch_id, is_carried=True) or unpack(context.plan.carried.packed, patch_id)
 
 
 def pack(baseline: Baseline) -> str:

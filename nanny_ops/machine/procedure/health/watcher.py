@@ -150,16 +150,9 @@ class Watcher:
     def _find_baseline(self) -> Baseline | None:
         """Return the state to compare with: from the job's journal, or for a later check that of its patch."""
         context = self._context
-        patch_id = context.plan.verifies
-        if not patch_id:
-            return health_baseline.of_job(context)
-        # The node's own comes first, since nobody can have forged it. Both have the same look before the patch.
-        own = self._store.read(context.job.vmid, patch_id)
-        if own is not None or context.plan.carried is None:
-            return own
-        # An earlier check on this node has stored the carried one with its last look, which is newer.
-        stored = self._store.read(context.job.vmid, patch_id, is_carried=True)
-        return stored or baseline_transfer.unpack(context.plan.carried.packed, patch_id)
+        if context.plan.verifies:
+            return baseline_transfer.for_check(context, context.plan.verifies)
+        return health_baseline.of_job(context)
 
     def _begin(self, baseline: Baseline) -> Judgement:
         context = self._context

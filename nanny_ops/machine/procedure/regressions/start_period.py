@@ -115,6 +115,19 @@ def after_later_check(context: JobContext) -> None:
         context.log(error)
 
 
+def after_undo(context: JobContext, packages: Sequence[PackageChange], patch_id: str) -> None:
+    """Add the downgrades of an earlier patch, or the next check would take them for the work of somebody else."""
+    earlier, baseline = _stored(context), BaselineStore.of(context).read(context.job.vmid, patch_id)
+    if earlier is None or baseline is None or baseline.last is None:
+        return
+    span = Baseline(order_id=context.job.job_id, before=baseline.last, last=baseline.last)
+    try:
+        if (period := extended(context, earlier, span, packages)) is not None:
+            PeriodStore.of(context).write(period)
+    except OSError as error:
+        context.log(error)
+
+
 def extended(
     context: JobContext,
     earlier: Period | None,

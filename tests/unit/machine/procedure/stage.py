@@ -24,6 +24,7 @@ from tests.fakes.guest_node import NODE, GuestNode
 from tests.unit.machine.proxmox.recorded import Time
 
 LOOK = ("units", "next_start", "runtimes", "signs", "servers", "plugins", "listeners", "network", "containers")
+LOOK += ("data_files",)
 LIST = b'[{"name":"app","version":"2"}]\n'
 UNIT = Probe(kind="unit", unit="app.service")
 DF = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/x 9 9 4194304 1% /\n"
@@ -81,6 +82,7 @@ class FakeScripts:
     before: Callable[[], None] = lambda: None
     cap: int = 0
     at_once: bool = False
+    ignores_cancel: bool = False
     target: object = None
 
     def run(self, call: Call, *, on_start: Callable[[], None], prefix: str = "") -> RunResult:

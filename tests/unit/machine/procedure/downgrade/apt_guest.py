@@ -36,6 +36,7 @@ class _Scripts:
     run: Callable[..., RunResult]
     target: object = None
     at_once: bool = False
+    ignores_cancel: bool = False
     cap: int = 0
 
 

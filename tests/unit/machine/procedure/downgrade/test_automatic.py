@@ -15,8 +15,6 @@ from nanny_ops.machine.procedure.health import result as health_result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.workflow import PUT_BACK_MARK
 from nanny_ops.machine.targets.script_run import RunResult
-from nanny_ops.protocol.logic import way_back
-from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
@@ -24,7 +22,7 @@ from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, Ap
 from tests.unit.machine.procedure.stage import UNIT, ended, hook
 
 pytestmark = pytest.mark.safeguard
-NIGHT = {"probes": [UNIT], "auto_downgrade": True}
+NIGHT = {"probes": [UNIT]}
 
 
 def test_a_broken_guest_without_a_snapshot_is_downgraded_and_checked_again(guest: AptGuest) -> None:
