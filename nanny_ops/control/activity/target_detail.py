@@ -17,12 +17,11 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, selection_store
-from nanny_ops.control.patching import hold
+from nanny_ops.control.patching import skips
 from nanny_ops.control.patching.failure import story
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import hold_store, review_store
-from nanny_ops.control.patching.store.hold_store import TaggedGuest
+from nanny_ops.control.patching.store import review_store
 from nanny_ops.control.patching.store.package_store import Package
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import NotFound
@@ -102,10 +101,9 @@ def of_nodes(tx: Tx, person: Person, nodes: Sequence[Mapping[str, Any]], now: da
 def _detail(
     tx: Tx, person: Person, guest: proxmox_store.Guest | None, members: list[Agent], assessed: Assessment, now: datetime
 ) -> TargetDetail:
-    target, place = (f"{guest.kind}:{guest.vmid}", TaggedGuest(guest.id, guest.tags)) if guest else ("host", None)
+    target = f"{guest.kind}:{guest.vmid}" if guest else "host"
     active = [agent for agent in members if agent.status != "revoked"]
-    exceptions = hold_store.active(tx, person.chosen, now)
-    own = [row for row in exceptions if members and hold.of([row], members[0], place, target)]
+    own = skips.of_machine(tx, guest or members[0]).rows(now) if members else []
     if guest is not None:
         history = order_history.visible(person, guest_id=guest.id)
     else:

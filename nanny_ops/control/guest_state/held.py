@@ -8,9 +8,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.present import State
+from nanny_ops.control.patching import skips
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.failure import held_suspects, held_versions
-from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store, patch_store
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
 from nanny_ops.protocol.patch_report import restored
@@ -74,9 +74,9 @@ def count_others(tx: Tx, entries: Collection[Entry], holds: ChosenHolds) -> dict
     """Return the number of held packages that are known to be no security fixes, by the ids of a few guests."""
     counts = {}
     for team_id in {entry.guest.team_id for entry in entries}:
-        suspects = Suspects.of_team(tx, team_id)
+        team = skips.Team(tx, team_id)
         places = {entry.guest.id: entry.place for entry in entries if entry.guest.team_id == team_id}
-        names = {key: {*holds.of(key).others, *dict(suspects.packages(place))} for key, place in places.items()}
+        names = {key: {*holds.of(key).others, *dict(team.of(place).pending)} for key, place in places.items()}
         wanted = {name for some in names.values() for name in some}
         pending = package_store.pending_named(tx, team_id, wanted, {target for _, target in places.values()})
         for key, place in places.items():

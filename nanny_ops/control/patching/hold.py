@@ -42,17 +42,25 @@ def objects_of(agent: Agent | None, guest: TaggedGuest | None, target: str) -> d
     }
 
 
-def of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, target: str) -> list[Hold]:
-    """Return the holds of one target, one per package, with the reason of the narrowest exception."""
-    objects = objects_of(agent, guest, target)
+def applying(rows: Collection[HeldPackage], objects: Mapping[str, set[str]]) -> list[HeldPackage]:
+    """Return the exceptions that apply to the target with these objects; ``skips.py`` answers that for one target."""
+    return [row for row in rows if row.object in objects.get(row.scope, ())]
+
+
+def narrowest(rows: Collection[HeldPackage]) -> list[Hold]:
+    """Return one hold per package, with the reason of the narrowest exception."""
     found: dict[str, Hold] = {}
     for scope in SCOPES:
         for row in rows:
-            if row.scope == scope and row.object in objects[scope]:
+            if row.scope == scope:
                 found[row.package] = Hold(
                     name=row.package, reason=row.reason, expires_at=stamp_optional(row.expires_at) or "", scope=scope
                 )
     return list(found.values())
+
+
+def _of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, target: str) -> list[Hold]:
+    return narrowest(applying(rows, objects_of(agent, guest, target)))
 
 
 def patterns_by_target(
@@ -69,7 +77,7 @@ def patterns_by_target(
     for agent_id, target in targets:
         if agent := known.get(agent_id):
             guest = guests.get((_scope(agent), vmids.get(target)))
-            found[agent_id, target] = [one.name for one in of(rows, agent, guest, target)]
+            found[agent_id, target] = [one.name for one in _of(rows, agent, guest, target)]
     return found
 
 
@@ -123,7 +131,7 @@ def _matched(
     numbers = {order.vmid for order in found if order.vmid is not None}
     places = hold_store.tagged(tx, {_scope(agent) for agent in known.values()}, numbers)
     return [
-        (order, of(rows[order.team_id], known[order.agent_id], places.get(_key(order, known)), order.target))
+        (order, _of(rows[order.team_id], known[order.agent_id], places.get(_key(order, known)), order.target))
         for order in found
     ]
 

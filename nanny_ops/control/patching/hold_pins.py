@@ -19,9 +19,9 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import hold
+from nanny_ops.control.patching import hold, skips
 from nanny_ops.control.patching.failure import pinning
-from nanny_ops.control.patching.store import hold_store, pin_store
+from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -60,8 +60,7 @@ def wanted(
     ``written`` are those that the file has. An excluded guest keeps them until their holds end, and gets a new pin
     only for a hold that names this guest.
     """
-    objects = _objects(agent, guest)
-    rows = [row for row in hold_store.active(tx, agent.team_id, now) if row.object in objects.get(row.scope, ())]
+    rows = skips.of_machine(tx, guest or agent).rows(now)
     if not (rows := [row for row in rows if row.by_admin and is_for_package_manager(row.package)]):
         return []
     may_add = _takes_pins(tx, agent, guest, system)
@@ -105,7 +104,7 @@ def is_pending(tx: Tx, row: HeldPackage, now: datetime) -> bool:
 
 def _under(tx: Tx, row: HeldPackage) -> list[Subject]:
     known = tx.found(("hold subjects", row.team_id), lambda: subjects(tx, row.team_id))
-    return [one for one in known if row.object in one.objects.get(row.scope, ())]
+    return [one for one in known if hold.applying([row], one.objects)]
 
 
 def _takes_pins(tx: Tx, agent: Agent, guest: Guest | GuestSummary | None, system: str) -> bool:

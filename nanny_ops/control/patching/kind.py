@@ -45,6 +45,7 @@ from nanny_ops.control.patching import (
     scheduled_scan,
     script_support,
     served_storages,
+    skips,
     snapshot_retention,
     status_update,
     updater,
@@ -63,8 +64,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
-from nanny_ops.control.patching.store import hold_store, patch_store
-from nanny_ops.control.patching.store.hold_store import TaggedGuest
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.settings import Settings
@@ -129,9 +129,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         is_bare = safeguards.are_left_out(request, agent)
         request = safeguards.without(request) if is_bare else request
         capability.require_options(agent, request, target.name)
-        place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
-        held = hold.of(hold_store.active(tx, agent.team_id, now), agent, place, target.name)
         key = TargetId(agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
+        held = skips.of(tx, agent.team_id, key, target.guest or agent).holds(now)
         if request.cves:
             request = cve.restrict(tx, request, key, now)
         if request.as_shown:

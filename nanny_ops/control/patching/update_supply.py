@@ -3,10 +3,10 @@
 from collections.abc import Collection
 from datetime import datetime
 
-from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
-from nanny_ops.control.patching import chosen_holds, hold
+from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.patching import chosen_holds, skips
 from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.logic import target_key
@@ -26,18 +26,14 @@ def offered(tx: Tx, kept: PatchStatus) -> Collection[str]:
 
 def held(tx: Tx, kept: PatchStatus, names: Collection[str], now: datetime) -> dict[str, str]:
     """Return why some packages of a target are held, here or in its package manager, by name."""
-    pending, agent = _pending(tx, kept), agent_store.find(tx, kept.agent_id or "")
+    pending = _pending(tx, kept)
     found = {}
     for name, row in pending.items():
         if row.left_because in {"held", "pinned"}:
             found[name] = f"{why_skipped(row.left_because)}."
-    reasons: dict[str, str] = {}
-    if agent and (rows := hold_store.active(tx, kept.team_id, now)):
-        target = _target(kept)
-        vmid = None if target == "host" else int(target_key.parse(target).vmid)
-        guest = hold_store.tagged(tx, [kept.scope], [vmid]).get((kept.scope, vmid)) if vmid else None
-        reasons = {one.name: one.reason for one in hold.of(rows, agent, guest, target)}
-        found |= {name: reasons[pattern] for name in names if (pattern := first_match(name, reasons))}
+    holds = skips.of(tx, kept.team_id, TargetId(kept.scope, kept.target)).holds(now)
+    reasons = {one.name: one.reason for one in holds}
+    found |= {name: reasons[pattern] for name in names if (pattern := first_match(name, reasons))}
     for order_id in {row.operation_id for row in pending.values() if row.left_because == KEPT_BACK}:
         for name in sorted(chosen_holds.waiting_in(tx, order_id, reasons)):
             found.setdefault(ARCHITECTURE.sub("", name), "its update needs that of a held package.")

@@ -10,7 +10,7 @@ from nanny_ops.control.guests import naming
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import skips, status_update
 from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, pinning, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.story import TargetStory
@@ -132,8 +132,8 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
 
 
 def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
-    suspects = Suspects.of_team(tx, subject.team_id)
-    if request.policy.mode != "apply" or not suspects.histories:
+    team = skips.Team(tx, subject.team_id)
+    if request.policy.mode != "apply" or not (suspects := team.suspects).histories:
         return HeldItems()
     targets = rollout_store.targets_among(tx, subject.parent_id, subject.only)
     pending = {
@@ -152,7 +152,7 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
         packages = [*packages, *_held_releases(tx, target, own)]
-        lasting = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
+        lasting = set(team.of(target.place).among((one.name, one.version) for one in packages))
         held = lasting | _left_once(tx, suspects, target.place, target.orders.patch)
         own_held = held.intersection(own.held)
         of_own = [item for item in packages if (item.name, item.version) in own_held]
@@ -179,8 +179,8 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
 
 def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
     """Return the open regressions of its nodes, and the suspects of other targets that they have left."""
-    suspects, stories = Suspects.of_team(tx, maintenance.team_id), story.of_team(tx, maintenance.team_id)
-    found = HeldItems()
+    team, stories = skips.Team(tx, maintenance.team_id), story.of_team(tx, maintenance.team_id)
+    suspects, found = team.suspects, HeldItems()
     spared: _SparedTargets = {}
     for node in maintenance_store.progress_of(maintenance).nodes:
         if (scan := order_store.find(tx, node.orders.get("scan", ""))) is None:
@@ -188,7 +188,7 @@ def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
         place = status_update.place(tx, scan)
         if regression := _regression(node.name, stories.get(place, story.SOUND)):
             found.losses["host", node.name] = regression
-        lasting = set(suspects.packages(place))
+        lasting = set(team.of(place).pending)
         held = lasting | _left_once(tx, suspects, place, node.orders.get("patch", ""))
         for version in held.difference(suspects.of(place).held):
             found.versions.add(version)

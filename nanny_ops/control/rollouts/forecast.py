@@ -19,18 +19,16 @@ from nanny_ops.control.patching import (
     backup_storage,
     cve,
     estimate,
-    hold,
     image,
     served_storages,
+    skips,
     updater,
 )
 from nanny_ops.control.patching.failure import condition, held_versions, withholding
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
-from nanny_ops.control.patching.store import hold_store, offered_store
-from nanny_ops.control.patching.store.hold_store import TaggedGuest
+from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.rollouts import image_limit, updater_limit
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -72,8 +70,8 @@ class Planner:
         self.fleet = Availability(tx, team_id, patch_gate.service_tags(tx, team_id, terms), now)
         self._gate = PatchGate.for_rollout(self.fleet, terms)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
-        self._exceptions = hold_store.active(tx, team_id, now)
-        self._suspects = Suspects.of_team(tx, team_id, terms.policy.include_held)
+        self._skips = skips.Team(tx, team_id, terms.policy.include_held)
+        self._suspects = self._skips.suspects
         self._first_seen: dict[str, dict[str, datetime]] = {}
         self._wanted: dict[str, bool] = {}
         self._scope = ""
@@ -174,7 +172,7 @@ class Planner:
         """Return the packages that are installed, and those that are held back after a failure."""
         if self._terms.policy.mode != "apply" or not self._suspects.versions:
             return packages, []
-        held = {name for name, _ in self._suspects.packages(place)}
+        held = {name for name, _ in self._skips.of(place).pending}
         return [item for item in packages if item.name not in held], [item for item in packages if item.name in held]
 
     def _doubt(self, machine: Candidate, known: patch_status_store.PatchStatus) -> str:
@@ -243,8 +241,7 @@ class Planner:
         return self._seen.get(target)
 
     def _excluded(self, machine: Candidate) -> list[str]:
-        guest = machine.guest and TaggedGuest(machine.guest.id, machine.guest.tags)
-        holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
+        holds = self._skips.of(machine.place, machine.guest or machine.agent).holds(self._now) if machine.agent else []
         names = [*self._terms.policy.exclude, *(item.name for item in holds)]
         return [*names, *namesakes(names)]
 

@@ -14,13 +14,13 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import hold, hold_admin, hold_pins, unpin
+from nanny_ops.control.patching import hold_admin, hold_pins, skips, unpin
 from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, package_store
-from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
+from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import held_text
@@ -253,13 +253,11 @@ def _by_target(
             if only_pending_suspects and target.place in suspect.not_pending:
                 continue
             found.setdefault(_key(target), (target, []))[1].append(shown)
-    rows = [(row, of_user(tx, row, now)) for row in hold_store.active(tx, team_id, now)]
-    for target in selection.all_candidates(tx, team_id) if rows else ():
-        if target.agent is not None:
-            guest = TaggedGuest(target.guest.id, target.guest.tags) if target.guest else None
-            objects = hold.objects_of(target.agent, guest, target.target)
-            if own := [shown for row, shown in rows if row.object in objects[row.scope]]:
-                found.setdefault(_key(target), (target, []))[1].extend(own)
+    team = skips.Team(tx, team_id)
+    of_users = {row.id: of_user(tx, row, now) for row in team.rows(now)}
+    for target in selection.all_candidates(tx, team_id) if of_users else ():
+        if target.agent is not None and (own := team.of(target.place, target.guest or target.agent).rows(now)):
+            found.setdefault(_key(target), (target, []))[1].extend(of_users[row.id] for row in own)
     return found
 
 

@@ -8,8 +8,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts.text import Text
+from nanny_ops.control.patching import skips
 from nanny_ops.control.patching.failure import held_versions
-from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.schedules import next_run
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.report import guests_and_hosts
@@ -61,8 +61,8 @@ def of_cves(detail: Mapping[str, Any]) -> Text:
 
 def _held_fixes(tx: Tx, team_id: str, detail: Mapping[str, Any]) -> list[str]:
     """Return lines on the announced updates that the next run skips, as after a rollback or a downgrade."""
-    suspects = Suspects.of_team(tx, team_id)
-    if not suspects.versions:
+    team = skips.Team(tx, team_id)
+    if not (suspects := team.suspects).versions:
         return []
     names = {item.get("id"): item["name"] for item in detail["targets"]}
     groups: dict[str, list[str]] = {}
@@ -70,7 +70,7 @@ def _held_fixes(tx: Tx, team_id: str, detail: Mapping[str, Any]) -> list[str]:
         machine = target.guest or target.agent
         if machine is None or machine.id not in names:
             continue
-        if held := [version for version in suspects.packages(target.place) if version in suspects.fixes]:
+        if held := [version for version in team.of(target.place).pending if version in suspects.fixes]:
             groups.setdefault(held_versions.describe(held), []).append(names[machine.id])
     return [f"Held on {join_names(some)}, so the next run skips: {fixes}" for fixes, some in groups.items()]
 

@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
+from nanny_ops.control.patching import skips
 from nanny_ops.control.patching.failure import held_versions, pinning, unheld_pins
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store
@@ -69,7 +70,7 @@ def _remedy(
 ) -> str:
     free = [one for one in versions if unheld and one[0] in unheld.packages]
     steps = [unheld.remedy] if unheld and free else []
-    if held := Suspects.of_team(tx, team_id).on(target.place, [one for one in versions if one not in free]):
+    if held := skips.of(tx, team_id, target.place).among([one for one in versions if one not in free]):
         named = naming.of_target(tx, team_id, target.place, target.name)
         command = held_versions.release_command(held[:1], "--guest" if target.guest else "--host", named)
         steps.append(f"The pin of a held update is removed with its hold: {command}")

@@ -10,8 +10,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.patching import skips
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.patching.store.offered_store import Version
@@ -53,21 +53,15 @@ class Pins:
 
 def wanted(tx: Tx, team_id: str, place: TargetId, spec: PatchSpec) -> list[str]:
     """Return the pins for a patch. The node leaves out those that are installed by its end."""
-    suspects = Suspects.of_team(tx, team_id)
-    names = {hold.name for hold in spec.held_back} | suspects.pending_names(place)
-    own = suspects.of(place).held
-    return _as_pins(one for one in _held_versions(suspects, place) if one in own or one[0] in names)
+    skipped = skips.of(tx, team_id, place)
+    names = {hold.name for hold in spec.held_back} | skipped.suspects.pending_names(place)
+    own = skipped.suspects.of(place).held
+    return _as_pins(one for one in skipped.lasting if one in own or one[0] in names)
 
 
 def held(tx: Tx, team_id: str, place: TargetId) -> list[str]:
     """Return the versions that are held on a target, of the packages that have a pin there."""
-    return _of_pinned_packages(tx, place, _held_versions(Suspects.of_team(tx, team_id), place))
-
-
-def _held_versions(suspects: Suspects, place: TargetId) -> set[Version]:
-    # A hold for one run ends with the next patch, so its pin would outlast it.
-    shared = [one for one in suspects.versions if one not in suspects.held_once]
-    return set(suspects.on(place, [*suspects.of(place).held, *shared]))
+    return _of_pinned_packages(tx, place, skips.of(tx, team_id, place).lasting)
 
 
 def _of_pinned_packages(tx: Tx, place: TargetId, versions: Iterable[Version]) -> list[str]:

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import skips, status_update
 from nanny_ops.control.patching.failure import pinning, undone_patch
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.package_pattern import first_match
@@ -34,8 +34,8 @@ def apply(tx: Tx, team_id: str, place: TargetId, spec: PatchSpec, now: datetime)
     """Return a spec that leaves the suspects which are held on its target, except those of its ``include_held``."""
     if spec.mode != "apply":
         return spec
-    suspects = Suspects.of_team(tx, team_id, spec.include_held)
-    holds = _of_packages(suspects, place, spec)
+    skipped = skips.of(tx, team_id, place, included=spec.include_held)
+    suspects, holds = skipped.suspects, _of_packages(skipped, spec)
     # A precaution must not get a patch refused. And only a script with an inventory says which version it has left.
     if spec.known_inventory and not spec.only:
         holds += _precautions(tx, suspects, place, spec, now)
@@ -60,9 +60,10 @@ def refresh(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
 
 def reasons(tx: Tx, team_id: str, place: TargetId) -> dict[str, str]:
     """Return why the next patch of a target leaves each pending suspect; a dry run lists these like any update."""
-    suspects = Suspects.of_team(tx, team_id)
-    versions = suspects.packages(place) if suspects.versions else []
-    return {one[0]: _as_hold(one, suspects.charge(place, one, is_stored=True)).reason for one in versions}
+    skipped = skips.of(tx, team_id, place)
+    return {
+        one[0]: _as_hold(one, skipped.suspects.charge(place, one, is_stored=True)).reason for one in skipped.pending
+    }
 
 
 def refuse_named(request: PatchRequest, spec: PatchSpec) -> None:
@@ -91,10 +92,8 @@ def _named(spec: PatchSpec) -> list[Hold]:
     return [hold for hold in spec.held_back if first_match(hold.name, spec.only)]
 
 
-def _of_packages(suspects: Suspects, place: TargetId, spec: PatchSpec) -> list[Hold]:
-    if not suspects.versions:
-        return []
-    versions = suspects.packages(place)
+def _of_packages(skipped: skips.Skips, spec: PatchSpec) -> list[Hold]:
+    suspects, place, versions = skipped.suspects, skipped.place, skipped.pending
     own = suspects.of(place)
     # A patch that asks only for a held package is refused, and would so never have had its one run without it.
     # After a failed patch the refusal stands, or a rollout would break one target after the other.

@@ -8,7 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import explanation, status_update
+from nanny_ops.control.patching import explanation, skips, status_update
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
 from nanny_ops.control.patching.failure import (
     failure_history,
@@ -282,7 +282,7 @@ def _undone_fixes(tx: Tx, patch: StoredOrder, target: ReportTarget) -> set[str]:
     undone = failure_history.of_target(tx, patch).undone
     if not undone:
         return set()
-    held = Suspects.of_team(tx, patch.team_id).packages(status_update.place(tx, patch))  # no newer fix is among these
+    held = skips.of(tx, patch.team_id, status_update.place(tx, patch)).pending  # no newer fix is among these
     return {name for name, version in set(undone).intersection(held) if f"{name} {version}" in target.security}
 
 
