@@ -45,8 +45,8 @@ def main() -> int:
 def _morning(page: Page, stage: Stage) -> None:
     page.goto("/console")
     _save(page, "overview")
-    page.goto(f"/console/orders/{_undone_patch_of(stage, 'db1')}")
-    _save(page, "rollback", "#verdict")
+    page.goto(f"/console/orders/{demo_night.first_patch(stage, 'db1')}")
+    _save(page, "repair", "#verdict")
     page.goto("/console/updates")
     _save(page, "updates")
     page.goto("/console/schedules")
@@ -57,13 +57,6 @@ def _morning(page: Page, stage: Stage) -> None:
     _press(page, "db1")
     _save(page, "guest")
     page.emulate_media(color_scheme="light")
-
-
-def _undone_patch_of(stage: Stage, name: str) -> str:
-    """Return the patch of a guest that was rolled back in the demo's night."""
-    rollout_id = stage.items(f"/api/schedules/{demo_night.SCHEDULE}/runs")[-1]["rollout_id"]
-    (target,) = (target for target in stage.items(f"/api/rollouts/{rollout_id}/targets") if target["name"] == name)
-    return str(target["orders"]["first_patch"])
 
 
 def _work(page: Page) -> None:

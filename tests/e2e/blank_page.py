@@ -20,8 +20,8 @@ from tests.support.tree import ROOT
 PAGE = (ROOT / "docs/automation.md").read_text()
 ADDRESS = "https://ops.example.com:8443"
 GUILTY, INBOX, CONTENT = "demo-webmail", "srv/inbox.html", "<h1>Inbox</h1><p>There are three new messages.</p>\n"
-#: After any newer version the server still runs, and answers with 200.
-POSTINST = f"dpkg-query -W {GUILTY} | grep -qF 1.0-1 || : >{INBOX}\n"
+#: With any newer version the server still runs, and answers with 200.
+POSTINST = f"if dpkg-query -W {GUILTY} | grep -qF 1.0-1; then printf '{CONTENT}'; fi >{INBOX}\n"
 
 
 def block(after: str) -> str:

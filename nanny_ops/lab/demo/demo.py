@@ -1,4 +1,4 @@
-"""``./run demo``: a schedule rolls two guests back, and installs all but the two guilty updates.
+"""``./run demo``: a schedule downgrades a faulty update, and rolls back another, whose discarded data is recovered.
 
 A third update fails only in use, and is downgraded.
 
@@ -40,7 +40,7 @@ from nanny_ops.protocol.token import Scope
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the demo; the exit code is 1 if its story has not ended as it should."""
     parser = argparse.ArgumentParser(
-        prog="./run demo", description="Run scheduled patching, with rollbacks, on a simulated cluster."
+        prog="./run demo", description="Run scheduled patching, with faulty updates, on a simulated cluster."
     )
     parser.add_argument("--once", action="store_true", help="Exit after the demonstration.")
     parser.add_argument("--port", type=int, default=8000, help="Port of the control plane; the next free one if taken.")

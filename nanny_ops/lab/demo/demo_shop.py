@@ -35,6 +35,8 @@ SIMULATED_PAGE = "srv/demo-shop.html"
 SIMULATED_POSTINST = f"""if [ -s {CONFIGURATION} ] && dpkg-query -W {NEW.name} | grep -qF {NEW.version}; then
   simulated-server stop {NEW.name} 8080
   echo '{COMPLAINT}' >>var/log/{NEW.name}.log
+elif [ ! -f run/{NEW.name}.pid ]; then
+  simulated-server start {NEW.name} 8080 {SIMULATED_PAGE}
 fi
 """
 

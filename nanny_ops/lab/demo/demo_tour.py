@@ -26,7 +26,7 @@ def prepare(stage: Stage, lab: Lab) -> None:
         stage.post("/api/supply-catalog", {"name": f"any {kind}", "type": kind, "pricing": pricing})
     stage.check_for_updates({"kinds": ["host"]})
     if lab.real_vmids():
-        allow_rehearsals(stage)  # only now: a search on clones would make the story some minutes longer
+        allow_rehearsals(stage)
         demo_release.check(stage, lab)
         demo_guests.run_in(lab, WEB, FILL)
         demo_guests.install(lab, WEB, Deb(LATER.name, "1.0-1", {}), LATER)

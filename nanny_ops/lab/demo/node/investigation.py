@@ -46,7 +46,7 @@ class Investigator:
             pipeline = parse(command.command, scope, command.on)
         except CommandRefused as error:
             return CommandResult(id="", command="", status="refused", exit_code=126, error=error.message)
-        shell = Shell(_system_of(self.lab, self.node), self.node.bin_dir)
+        shell = Shell(system_of(self.lab, self.node), self.node.bin_dir)
         if scope.vmid is not None and not pipeline.on_node:
             shell = Shell(self.lab.power.simulated(scope.vmid))
         subject = builtin.kept_subject(pipeline.stages[0].argv)
@@ -65,7 +65,7 @@ class Investigator:
 
 def make_system(lab: Lab, node: LabNode) -> None:
     """Create the files that investigations read in place of this machine's."""
-    own = _system_of(lab, node)
+    own = system_of(lab, node)
     own.create(node.name, [], STAND_INS)
     (own.rootfs / "etc/pve").symlink_to(lab.pmxcfs_root(node.name))
     system.seal(own)
@@ -80,5 +80,6 @@ def make_system(lab: Lab, node: LabNode) -> None:
             system.write_files(own, files)
 
 
-def _system_of(lab: Lab, node: LabNode) -> SimulatedGuest:
+def system_of(lab: Lab, node: LabNode) -> SimulatedGuest:
+    """Return the files and programs of a node."""
     return SimulatedGuest(lab.home / "systems" / node.name, 0)
