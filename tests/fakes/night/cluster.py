@@ -140,8 +140,8 @@ class NightCluster:
         return guest.entry.volumes[0].volid not in self.storage_of(guest).lost
 
     def copies_of(self, guest: Inside) -> dict[str, int]:
-        """Return the records in each snapshot and backup of a guest, by its name."""
-        copies = {name: snapshot.disk.records for name, snapshot in guest.snapshots.items()}
+        """Return the records in each snapshot, backup and copy of the data of a guest, by its name."""
+        copies = {name: snapshot.disk.records for name, snapshot in guest.snapshots.items()} | guest.disk.data_copies
         for storage in self.state.storages.values():
             for volume in chain(*storage.volumes.values()):
                 if volume.content == "backup" and volume.vmid == guest.entry.vmid:

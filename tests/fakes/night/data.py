@@ -1,5 +1,7 @@
 """The data file of a simulated guest's service, as the scripts in ``machine/procedure/migration`` see it."""
 
+from collections.abc import Sequence
+
 from tests.fakes.night.application import MOUNT
 from tests.fakes.night.guest import Inside, Trait
 
@@ -9,10 +11,16 @@ _HEADER, _RECORD = 16, 100
 _EARLIER = 10_000
 
 
-def answer(guest: Inside, script: str) -> list[str] | None:
+def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | None:
     """Return the lines of a script, by its name; None for any other."""
-    if not script.endswith("data_files"):
-        return None
+    if script == "data-copy":
+        guest.disk.data_copies.setdefault(arguments[0], guest.disk.service_records)
+        guest.stage.tell(f"{guest.name}: its data is copied to {arguments[0]}")
+        return []
+    return _listing(guest) if script.endswith("data_files") else None
+
+
+def _listing(guest: Inside) -> list[str]:
     disk = guest.disk
     folder = MOUNT if Trait.BIND_MOUNT in guest.traits else f"/var/lib/{guest.service}"
     is_replaced = (disk.is_converted or guest.has_migrated) and Trait.HIDES_MIGRATION not in guest.traits

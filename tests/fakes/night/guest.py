@@ -101,6 +101,8 @@ class Disk:
     #: Whether the service's data has the format of the new version.
     is_converted: bool = False
     was_emptied: bool = False
+    #: The records in each copy of the service's data folder, by its path.
+    data_copies: dict[str, int] = field(default_factory=dict)
 
 
 @dataclass

@@ -69,8 +69,8 @@ def _of_later_days(guest: Inside, script: str, arguments: Sequence[str]) -> list
             return [f"now\t{now}", "end"]
         case "last_words":
             return []
-    lines = data.answer(guest, script) or saved.answer(guest, script, arguments)
-    return application.answer(guest, script, arguments) if lines is None else lines
+    answers = (part.answer(guest, script, arguments) for part in (data, saved, application))
+    return next((lines for lines in answers if lines is not None), None)
 
 
 def _restart(guest: Inside) -> list[str]:
