@@ -50,7 +50,6 @@ class Reason(StrEnum):
     OUTSIDE_CHANGES = auto()
     SHARED_VOLUME = auto()
     STATE_NOT_KEPT = auto()
-    IN_DOUBT = auto()
 
 
 class Choice(NamedTuple):
