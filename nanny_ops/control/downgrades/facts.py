@@ -17,7 +17,7 @@ from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import first_of
 
 UNCHANGED = "no package was changed"
-DATA_KEPT = "no data was discarded, because nothing was rolled back"
+DATA_KEPT = "nothing was rolled back"
 
 
 def as_reason(record: ResultRecord) -> str:
