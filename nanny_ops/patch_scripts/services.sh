@@ -204,9 +204,11 @@ is_job() { # unit
 
 # Whether a downgrade is to bring back a service without systemd, whose status fails like that of a stopped one.
 is_to_revive() { # name
-    ${starts_failed:-false} && [ -x "$root/etc/init.d/$1" ] &&
-        awk -v name="$1" '$1 == "service" && $2 == name && $3 ~ /^(crashed|failed|respawning)$/ { found = 1 }
-            END { exit !found }' "$work/script-services"
+    ${starts_failed:-false} && [ -x "$root/etc/init.d/$1" ] || return 1
+    # sysvinit keeps no state, so only the caller knows that the service has failed.
+    [ -e "$root/run/openrc/softlevel" ] || case $restart_also, in *",$1,"*) return 0 ;; esac
+    awk -v name="$1" '$1 == "service" && $2 == name && $3 ~ /^(crashed|failed|respawning)$/ { found = 1 }
+        END { exit !found }' "$work/script-services"
 }
 
 # Print why a service is not restarted, or nothing.
