@@ -138,6 +138,9 @@ class Downgrade:
     is_search_step: bool = False
     #: The search that a step belongs to; its steps share one snapshot or backup.
     search_id: Annotated[str, MaxLen(128)] = ""
+    #: A step of a search that began with a working guest. It installs only what it can downgrade again, and keeps the
+    #: guest's state before it downgrades.
+    is_unattended: bool = False
 
     @property
     def images(self) -> list[str]:

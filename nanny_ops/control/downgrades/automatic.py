@@ -44,7 +44,7 @@ def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | Non
         ignore_exclusion=terms.ignore_exclusion,
         name=failure_history.name_of(tx, order),
         place=place,
-        options=replace(steps.options_of(patch, is_guest=True), snapshot_max_age_hours=terms.snapshot_max_age_hours),
+        options=replace(steps.options_of(patch, is_guest=True), start_stopped=terms.start_stopped),
         repaired_by=order.id,
     )
     # A failure that the patch job did not see at once will not show at once after a step either.
@@ -81,7 +81,7 @@ def _start(report: PatchReport, failing: list[str], *, is_delayed: bool) -> Prog
     updates = report.downgraded
     sources = list(dict.fromkeys(one.source for one in updates))
     fixes = {one.source for one in updates if any(package.security for package in one.packages)}
-    preferred = sorted(reversed(sources), key=lambda source: (source == sources[0], source not in fixes))
+    preferred = sorted(sources, key=lambda one: (one == sources[0], one not in fixes, -sources.index(one)))
     search = SearchProgress(
         candidates=updates,
         groups=ordering.groups(preferred, {one.source: one.needs or () for one in updates}),

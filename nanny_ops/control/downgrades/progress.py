@@ -51,6 +51,8 @@ class Ending:
     downgraded: list[str] = field(default_factory=list)
     #: Whether it follows from the test results, and not from a failed step, a deadline or a cancellation.
     is_finding: bool = False
+    #: Whether those sources keep the holds of the repair, because a further search could not tell them apart either.
+    keeps_holds: bool = False
 
 
 @dataclass(kw_only=True)
@@ -61,6 +63,8 @@ class SearchProgress:
     candidates: list[RecentUpdate] = field(default_factory=list)
     groups: list[Group] = field(default_factory=list)
     left_out: dict[str, str] = field(default_factory=dict)
+    #: The candidates that stay installed, because they may have migrated data during the search, and their needs.
+    migrated: list[str] = field(default_factory=list)
     #: The source that is tested alone first, such as the failing program's own package; empty without one.
     suspect: str = ""
     #: The services that fail, and the other services that each step restarts too.
@@ -106,6 +110,8 @@ class SearchProgress:
     ending: Ending | None = None
     is_ending_placed: bool = False
     has_given_up: bool = False
+    #: Whether the updates that an automatic search has left downgraded without a cause are still held.
+    is_held: bool = False
     restore_failure: ResultRecord | None = None
 
 

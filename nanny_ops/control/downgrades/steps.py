@@ -18,8 +18,8 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
-from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.protocol.agents.policy import how_to_allow
+from nanny_ops.protocol.agents.restart import DATABASE
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
@@ -86,17 +86,19 @@ class Drafts:
     ) -> StoredOrder:
         """Return one step of a search, which downgrades some updates and installs downgraded updates again.
 
-        The node keeps the guest's state once for the whole search, in its first step. A step that returns to the state
-        at the start needs no such copy, and an exclusion does not stop it: a search must be able to end.
+        The node takes one snapshot or backup for an admin's whole search. An exclusion does not stop a step towards the
+        state at the start: a search must be able to end.
         """
         require_search_steps(self.tx, self.machine)
+        is_unattended = bool(self.spec.repaired_by)
         options = replace(self.spec.options, rollback="never", probes=[], bake_seconds=0)
         request = self._request("apply", replace(options, repair=bool(search.unfinished)))
-        is_way_back = search.ending is not None or bool(downgrade) == bool(self.spec.repaired_by)
-        if downgrade or not is_way_back:  # a reinstallation that could not be undone would leave the guest broken
+        if downgrade or is_unattended:  # a reinstallation that could not be undone would leave the guest broken
             self._require_downgrades(downgrade or restore)
-        if is_way_back:
-            request = replace(request, protect="none", ignore_exclusion=True)
+        if is_unattended or not downgrade:  # on ZFS, a further snapshot would prevent the rollback of the patch
+            request = replace(request, protect="none")
+        if search.ending is not None or not (restore if is_unattended else downgrade):
+            request = replace(request, ignore_exclusion=True)
         order = self._draft(request)
         wanted = Downgrade(
             packages=list(dict.fromkeys(one.source for one in downgrade)),
@@ -104,6 +106,7 @@ class Drafts:
             patch_ids=sorted({one.patch_id for one in (*downgrade, *restore)}),
             allow_vendor=self.spec.allow_vendor,
             is_search_step=True,
+            is_unattended=is_unattended,
         )
         # A running database may have data only in its memory, and the script sees whether it needs a restart.
         further = [name for name in (*search.failing, *search.restarts) if not DATABASE.search(name)]
@@ -128,7 +131,8 @@ class Drafts:
 
     def health_check(self, patch_id: str) -> StoredOrder:
         """Return the dry run that repeats the health check of a patch."""
-        options = PatchOptions(probes=self.spec.options.probes, undo_losses=True)
+        own = self.spec.options
+        options = PatchOptions(probes=own.probes, undo_losses=True, start_stopped=own.start_stopped)
         order = self._draft(replace(self._request("dry-run", options), ignore_exclusion=True))
         spec = replace(order.request_as(PatchSpec), verifies=patch_id, dry_run_probes=True, regression_check=None)
         return order.with_request(spec)

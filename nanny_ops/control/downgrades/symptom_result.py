@@ -15,6 +15,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.logic import silence
 from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.regression import COUNTED, FAILS, Regression, RegressionCheck
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
 
@@ -35,6 +36,8 @@ class SymptomCheck:
     seen: RegressionCheck
     earlier: list[StoredOrder]
     is_of_search: bool
+    #: The probes that the admin has given as the test.
+    own_probes: list[Probe]
 
     @classmethod
     def read(cls, tx: Tx, check: StoredOrder) -> Self:
@@ -42,8 +45,8 @@ class SymptomCheck:
         parent = order_store.find(tx, check.parent_id) if check.parent_id else None
         placed = takewhile(lambda one: one != check.id, parent.result_as(_Placed).orders if parent else [])
         earlier = [order for one in placed if (order := order_store.find(tx, one))]
-        is_of_search = parent is not None and parent.request_as(DowngradeRequest).search
-        return cls(tx, check, _seen_by(tx, check), earlier, is_of_search)
+        request = parent.request_as(DowngradeRequest) if parent else DowngradeRequest(agent_id=check.agent_id)
+        return cls(tx, check, _seen_by(tx, check), earlier, request.search, request.probes)
 
     @property
     def is_first(self) -> bool:

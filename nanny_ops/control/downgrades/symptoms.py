@@ -21,7 +21,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.logic import health
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import ProbeResult, restored
 from nanny_ops.protocol.regression import MAX_ENTRIES, RegressionOrder
 
 #: The keys of the damage that a patch has left, and of the request's own probes; a regression has a key of its own.
@@ -105,10 +105,12 @@ def read(
         return {HEALTH: _STATES.get(health_of(tx, check).state, "unknown")}
     test = SymptomCheck.read(tx, check)
     found = {one.key: test.result(one, changed_at) for one in test.seen.regressions if one.key in wanted}
-    found[PROBES] = _of_probes(report)
+    # The check also has the probes of a patch's damage, which are not the admin's test.
+    kinds = {one.kind for one in test.own_probes}
+    found[PROBES] = _of_probes([one for one in report.probes if one.name.partition(" ")[0] in kinds])
     if not needs_repair(machine) or repair_check.record(tx, machine.place, check, check, check.updated_at):
         found[DAMAGE] = "ended"
-    elif report.losses() or found[PROBES] == "stays":
+    elif report.losses() or _of_probes(report.probes) == "stays":
         found[DAMAGE] = "stays"
     return {key: found.get(key, "unknown") for key in wanted}
 
@@ -150,8 +152,8 @@ def failed_probes(tx: Tx, check: StoredOrder) -> str:
     return "; ".join(found)
 
 
-def _of_probes(report: PatchReport) -> SymptomState:
-    results = {probe.healthy for probe in report.probes}
+def _of_probes(probes: Sequence[ProbeResult]) -> SymptomState:
+    results = {probe.healthy for probe in probes}
     if False in results:
         return "stays"
     return "ended" if results == {True} else "unknown"

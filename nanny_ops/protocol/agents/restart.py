@@ -8,6 +8,8 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 
 #: Seconds that a restart may take: default and maximum.
 DEFAULT_TIMEOUT, MAX_TIMEOUT = 300, 3600
+#: Services that may have data only in their memory, so that a mere precaution does not restart them.
+DATABASE = re.compile(r"postgres|patroni|mariadb|mysql|mongo|redis|valkey|influx|clickhouse|(elastic|open)search")
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_@.:\\-]{0,199}")
 _OTHER_UNIT = re.compile(r".*\.(?:target|socket|mount|automount|swap|timer|path|slice|scope|device)")
 #: Services whose restart would stop the machine, its guests or this order, or open a root shell.

@@ -6,7 +6,7 @@ without it a second time, so one wrong result never convicts an update.
 """
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from nanny_ops.control.downgrades.progress import Group
@@ -58,6 +58,14 @@ def next_step(
         return error.step
 
 
+def without(
+    groups: Sequence[Group], steps: Sequence[SearchStep], installed: Collection[str]
+) -> tuple[list[Group], list[SearchStep]]:
+    """Return a search as if some sources had never been candidates; its confirming tests verify that assumption."""
+    rest = [replace(one, downgraded=[name for name in one.downgraded if name not in installed]) for one in steps]
+    return [one for one in groups if set(one.sources).isdisjoint(installed)], rest
+
+
 def smallest_working(steps: Sequence[SearchStep]) -> State | None:
     """Return the state with the fewest downgrades that has passed a test and failed none; None without one."""
     passed, failed = ({frozenset(one.downgraded) for one in steps if one.result == of} for of in ("works", "fails"))
@@ -98,9 +106,11 @@ class _Bisection:
         """Return the suspect and the updates that need it if their downgrade ends the failure, and else all groups."""
         own = [one for one in self._groups if suspect in one.sources]
         state = self._found(*own).downgraded
-        if own and self._test(state):
-            return [one for one in self._groups if state.issuperset(one.sources)]
-        return self._groups
+        if not own or state == _sources(self._groups):
+            return self._groups
+        if (works := self._test(state)) is False:
+            self._seen.pop()  # it may only have lacked a restart, which the search learns from a test that passes
+        return [one for one in self._groups if state.issuperset(one.sources)] if works else self._groups
 
     def _with_second(self, groups: Sequence[Group], first: Group) -> Conclusion:
         """Search the updates that were still downgraded when the first faulty update brought the failure back."""

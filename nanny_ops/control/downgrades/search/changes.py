@@ -9,7 +9,13 @@ from nanny_ops.control.downgrades.search import texts
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import downgrade_effect, recent_updates, repair_check
+from nanny_ops.control.patching.failure import (
+    downgrade_effect,
+    downgrade_search,
+    failure_history,
+    recent_updates,
+    repair_check,
+)
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -73,13 +79,15 @@ class Changes:
             self._reopen_damage()
         return is_finished and self.downgraded == set(search.expected)
 
-    def reachable(self, wanted: Collection[str]) -> set[str]:
-        """Return these sources without the installed updates that may have migrated data since the search began."""
-        machine, allows = self._machine, self._run.spec.allow_vendor
-        refusals = {one: machine.refusal(one, machine.updates, self._run.now, allow_vendor=allows) for one in wanted}
-        kept = {source for source, why in refusals.items() if why and why.code == "vendor"}
-        kept.update(name for one in self._search.groups if not kept.isdisjoint(one.sources) for name in one.needs)
-        return set(wanted) - (kept - self.downgraded)
+    def leave_out_migrated(self) -> bool:
+        """Keep the updates installed that may have migrated data since the start; return whether one is news."""
+        search = self._search
+        marked = {one.source for one in self._machine.updates if one.migration and not self._run.spec.allow_vendor}
+        groups = [one for one in search.groups if not marked.isdisjoint(one.sources)]
+        new = {name for one in groups for name in (*one.sources, *one.needs)}.difference(search.migrated)
+        search.migrated = sorted(new.union(search.migrated))
+        search.left_out |= dict.fromkeys(sorted(new), downgrade_search.VENDOR)
+        return bool(new)
 
     def is_disturbed(self) -> bool:
         """Return whether something other than the search has installed or downgraded a candidate, and note that."""
@@ -90,8 +98,9 @@ class Changes:
 
     def _not_started(self, report: PatchReport) -> list[str]:
         lost = self._search.patch_damage.lost if self._search.patch_damage else ()
+        services = failure_history.of(self._machine.status).units  # without systemd, their names have no suffix
         tried = {*report.restarted, *(one.name for one in report.stale if one.why == "failed")}
-        return [name for name in lost if name.endswith(".service") and name not in tried]
+        return [name for name in lost if (name.endswith(".service") or name in services) and name not in tried]
 
     def _installed(self, source: str) -> list[RecentUpdate]:
         """Return the update of a source as the node lists it now, unless its versions have changed."""

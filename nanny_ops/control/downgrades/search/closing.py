@@ -25,6 +25,7 @@ def found(run: ParentOrder, search: SearchProgress, conclusion: Conclusion, mach
     progress = run.progress
     progress.guilty, progress.on_trial, progress.symptom = progress.on_trial, [], "ended"
     progress.cleared = [source for source in progress.waiting if source not in conclusion.downgraded]
+    search.left_out = {source: why for source, why in search.left_out.items() if source not in progress.cleared}
     search.faulty = sorted(conclusion.sources)
     faulty = [one for one in progress.guilty if one.source in conclusion.sources]
     keys = search.ended if run.spec.has_own_test else progress.symptoms
@@ -41,7 +42,12 @@ def without_cause(run: ParentOrder, search: SearchProgress, end: Ending, machine
     progress, spec = run.progress, run.spec
     named, is_excluded = (machine.named, machine.is_excluded) if machine else (spec.name, spec.ignore_exclusion)
     search.question, progress.cleared, progress.waits_for = None, end.cleared, []
+    if search.unfinished:
+        search_step.remember_interruption(run.tx, spec.place)
     if spec.repaired_by:
+        search.is_held = end.keeps_holds or progress.symptom == "stays"
+        if not search.is_held:  # the next patch installs them with a health check, and searches again if that fails
+            search_step.release(run.tx, spec.place, progress.on_trial)
         record = results.after_repair(progress, search, end.record, named, is_excluded=is_excluded)
         _finish(run, end.outcome if progress.symptom == "ended" else _record_damage(run, record), record)
         return

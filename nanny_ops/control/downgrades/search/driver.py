@@ -19,6 +19,7 @@ from nanny_ops.control.downgrades.search.trials import Trials
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import downgrade_effect, recent_updates
 from nanny_ops.protocol import result_record
+from nanny_ops.protocol.downgrade_run import SearchStep
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.result_record import ResultRecord
 
@@ -90,17 +91,25 @@ class _Driver:
     def proceed(self) -> None:
         """Place the next order, ask the next question, or end."""
         search = self._search
+        self._changes.leave_out_migrated()
         if self._progress.is_cancelled:
             self._give_up(Outcome.CANCELLED, results.cancelled(self._machine))
         if search.ending is None:
             try:
-                steps = waiting.valid_steps(search)
-                self._follow(bisection.next_step(search.groups, steps, search.refused, search.suspect))
+                self._follow(self._next_step())
             except parent_order.REFUSALS as error:
                 refusal = result_record.of(failure=f"the next step was refused: {error.message}")
                 self._give_up(self._run.outcome_of_refusal(), results.failed(refusal))
         if search.ending is not None:
             self._restore(search.ending)
+
+    def _next_step(self) -> Trial | Conclusion:
+        search = self._search
+        groups, steps = bisection.without(search.groups, waiting.valid_steps(search), search.migrated)
+        step = bisection.next_step(groups, steps, search.refused, search.suspect) if groups else None
+        if search.migrated and (step is None or (isinstance(step, Conclusion) and step.finding != "found")):
+            return Conclusion("undecided", sources=frozenset(search.migrated))
+        return step or Conclusion("undecided")
 
     def _pause(self, child: StoredOrder, step: str) -> bool:
         """Wait for a target that an order could not reach; return False once the search has waited long enough."""
@@ -109,12 +118,11 @@ class _Driver:
         if not waiting.pause(self._run, search, child.reason):
             return False
         search.testing_since = None
-        last = search.steps[-1] if search.steps else None
-        if is_first and self._run.spec.ask and step != "check" and last is not None and last.result == "fails":
-            # The admin's test cannot tell the failure from a guest that is off.
-            if set(last.downgraded) == self._changes.downgraded:
-                search.steps[-1], search.why_unclear = replace(last, result="unclear"), texts.WAS_OFF
-                search.ending = None if search.ending and search.ending.is_finding else search.ending
+        last = SearchStep(downgraded=sorted(self._changes.downgraded), result="fails")
+        # The admin's test cannot tell the failure from a guest that is off.
+        if is_first and self._run.spec.ask and step != "check" and search.steps[-1:] == [last]:
+            search.steps[-1], search.why_unclear = replace(last, result="unclear"), texts.WAS_OFF
+            search.ending = None if search.ending and search.ending.is_finding else search.ending
         return True
 
     def _after_change(self, patch: StoredOrder, *, is_last: bool) -> bool:
@@ -122,6 +130,8 @@ class _Driver:
         search = self._search
         if self._changes.read(patch):
             search.pauses = 0
+            return True
+        if self._changes.leave_out_migrated() or (not is_last and self._trials.read_failed_installation(patch)):
             return True
         are_needs_unknown = any(one.needs is None for one in search.candidates)
         is_declined = patch.outcome in _DECLINED and not search.is_uncertain
@@ -167,9 +177,7 @@ class _Driver:
             self._conclude(Conclusion("undecided"))
         elif sorted(step.downgraded) in self._search.refused:  # apt has accepted this state before, and now refuses it
             self._conclude(Conclusion("undecided", sources=step.downgraded))
-        elif migrated := step.downgraded - self._changes.reachable(step.downgraded):
-            self._give_up(Outcome.UNKNOWN, results.migrated(migrated))
-        elif step.downgraded != self._changes.downgraded:
+        elif step.downgraded != self._changes.downgraded or self._search.is_uncertain:
             self._changes.place(step.downgraded)
         elif isinstance(step, Trial):
             self._trials.begin()
@@ -189,7 +197,8 @@ class _Driver:
             self._search.ending = Ending(Outcome.NOTHING_TO_DO, results.WORKS_WITH_ALL, is_finding=True)
             return
         state = self._last_state(are_tests_valid=conclusion.finding == "undecided")
-        self._search.ending = replace(self._without_cause(conclusion), downgraded=state, is_finding=True)
+        end = replace(self._without_cause(conclusion), downgraded=state, is_finding=True)
+        self._search.ending = replace(end, keeps_holds=conclusion.finding in ("not_returned", "undecided"))
 
     def _last_state(self, *, are_tests_valid: bool = True) -> list[str]:
         """Return the sources that stay downgraded if the search ends now."""
@@ -206,10 +215,13 @@ class _Driver:
             return self._not_fixed()
         if conclusion.finding == "not_failing":
             return Ending(Outcome.NOTHING_TO_DO, results.NOT_FAILING, "ended")
+        if search.migrated:
+            return Ending(Outcome.UNKNOWN, results.migrated(search.migrated))
         if conclusion.finding == "undecided":
             return Ending(Outcome.UNKNOWN, results.undecided(machine, search, conclusion.sources))
-        has_stopped = conclusion.finding == "not_returned"
-        return Ending(Outcome.UNKNOWN, results.not_returned(machine) if has_stopped else results.unreliable(machine))
+        if conclusion.finding == "not_returned":
+            return Ending(Outcome.UNKNOWN, results.not_returned(machine))
+        return Ending(Outcome.UNKNOWN, results.unreliable(machine))
 
     def _not_fixed(self) -> Ending:
         """Clear the candidates, except those whose newer version was still running during the test."""
@@ -241,7 +253,7 @@ class _Driver:
         search.question = search.answer = search.testing_since = None
         if run.spec.repaired_by and self._has_failed_in(end.downgraded):
             end = search.ending = replace(end, downgraded=self._last_state(are_tests_valid=False))
-        wanted = self._changes.reachable(end.downgraded)
+        wanted = set(end.downgraded).difference(search.migrated)
         try:
             if (wanted != self._changes.downgraded or search.is_uncertain) and self._may_place(wanted):
                 search.is_ending_placed = True
@@ -257,7 +269,8 @@ class _Driver:
 
     def _has_failed_in(self, state: Collection[str]) -> bool:
         """Return whether the target has this state, and has failed its last check."""
-        return self._search.is_checked and self._progress.symptom == "stays" and self._changes.downgraded == set(state)
+        is_present = self._changes.downgraded == set(state).difference(self._search.migrated)
+        return is_present and self._search.is_checked and self._progress.symptom == "stays"
 
     def _may_place(self, wanted: Collection[str]) -> bool:
         return not self._search.has_given_up and bool(wanted or self._progress.on_trial)

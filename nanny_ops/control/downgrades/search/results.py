@@ -93,21 +93,29 @@ def after_repair(
         why.only("failure", "log", "cause", "note").adding(note=() if is_finding else why.values("status")),
         search.restore_failure if search.has_given_up else None,
     ).replacing(headline or why.headline)
-    if search.unfinished or progress.symptom != "ended":
-        return record.adding(
-            downgraded=texts.names(one.source for one in left),
-            failure=_interrupted(search),
-            action=[
-                search.unfinished and f"to repair dpkg, run '{_repair(named, is_excluded=is_excluded)}'",
-                f"to find what is broken, run 'nanny-ops investigate {named}'",
-            ],
-        )
+    if search.unfinished:
+        repair = f"fix the cause, then run '{_repair(named, is_excluded=is_excluded)}'"
+        record = record.adding(failure=_interrupted(search), action=repair)
+    if progress.symptom != "ended":
+        record = result_record.merged(record, _untested(search, named, is_excluded=is_excluded))
+        record = record.adding(action=f"to find what is broken, run 'nanny-ops investigate {named}'")
     if not left:
         return record.adding(installed="all updates of the patch")
+    if not search.is_held:
+        return record.adding(
+            downgraded=texts.names(one.source for one in left),
+            pending=facts.missing_fixes(progress, left, "until the next patch"),
+            planned="the next patch installs these updates again, and repairs the guest again if the failure returns",
+        )
+    record = result_record.merged(record, facts.of_downgraded(progress, left))
+    if progress.symptom != "ended":
+        return record
     again = downgrade_offer.reinstall_command(named, left, is_excluded=is_excluded)
-    own = downgrade_offer.command(named, "--search")
-    return result_record.merged(record, facts.of_downgraded(progress, left)).adding(
-        action=f"to try these updates again, run '{again}'; if the failure returns, run '{own}' with {_OWN_TESTS}"
+    own = downgrade_offer.command(named, "--search", "--ask", *(["--ignore-exclusion"] if is_excluded else []))
+    return record.adding(
+        note="the failure ended with the downgrade of these updates, so they stay held on this guest",
+        action=f"to find the faulty one, run '{again}' and then '{own}'; before each answer, do what triggered the "
+        "failure, such as a reboot",
     )
 
 
@@ -122,10 +130,10 @@ def not_returned(machine: Machine) -> ResultRecord:
 
 
 def migrated(sources: Collection[str]) -> ResultRecord:
-    """Return the end before a step that would downgrade over migrated data."""
+    """Return the finding of a search that had to leave out the updates which have migrated data meanwhile."""
     names = texts.names(sorted(sources))
-    why = f"it cannot downgrade {names} again: an update may have migrated data during the search"
-    return _aborted(why, "check the service's data before you downgrade one of these updates with --allow-vendor")
+    cause = f"unknown; {names} may have migrated data during the search, and was therefore not downgraded again"
+    return result_record.of(_NO_RESULT, cause=cause)
 
 
 def not_fixed(machine: Machine, search: SearchProgress, sources: Sequence[str]) -> ResultRecord:

@@ -8,8 +8,11 @@ from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import SearchProgress
 from nanny_ops.control.downgrades.search import failures, texts, waiting
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import SearchQuestion, SearchStep, SymptomState, TestResult
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.text.clock import stamp
 
 #: How long a question waits for its answer.
@@ -84,7 +87,8 @@ class Trials:
         if result == "unclear" and can_wait:
             return False
         if result != "unclear" and progress.has_changed and not set(keys).isdisjoint(search.delayed):
-            lasted = run.now - search.testing_since
+            # A check that fails also waits for a recovery, which is no part of the failure's delay.
+            lasted = (run.now if result == "works" else check.created_at) - search.testing_since
             if result == "works" and lasted < waiting.required(search, has_all_updates=not progress.on_trial):
                 return False
             search.durations[len(search.steps)] = int(lasted.total_seconds())
@@ -92,6 +96,16 @@ class Trials:
             search.why_unclear = problem or texts.NO_CLIENT
         progress.symptoms = keys
         self._record(result, check)
+        return True
+
+    def read_failed_installation(self, step: StoredOrder) -> bool:
+        """Store a failed test if an update of an automatic search cannot be installed, and return whether it did."""
+        failed = restored(patch_store.report_of(self._run.tx, step.id) or {}).failed_packages()
+        order = step.request_as(PatchSpec).downgrade
+        if not (failed and order is not None and order.is_unattended and order.restore):
+            return False
+        detail = f"dpkg could not install {texts.names(one.name for one in failed)}"
+        self._search.steps.append(SearchStep(downgraded=self._search.wanted, result="fails", detail=detail))
         return True
 
     def read_last_check(self, check: StoredOrder) -> None:

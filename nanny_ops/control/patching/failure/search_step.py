@@ -57,3 +57,9 @@ def _limit_holds(tx: Tx, place: TargetId, downgraded: Sequence[RecentUpdate], re
 def release(tx: Tx, place: TargetId, updates: Sequence[RecentUpdate]) -> None:
     """End the holds of updates that a search has left downgraded without evidence against them."""
     _limit_holds(tx, place, [], updates)
+
+
+def remember_interruption(tx: Tx, place: TargetId) -> None:
+    """Record that a search has ended while dpkg has unfinished packages, which only a repair puts in order."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        failure_history.put(tx, status, replace(failure_history.at(tx, place), has_failed=True, is_half_installed=True))

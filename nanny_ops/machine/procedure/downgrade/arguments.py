@@ -7,9 +7,9 @@ from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.downgrade import search_step
 from nanny_ops.machine.procedure.downgrade.record import Entry
 from nanny_ops.machine.procedure.health import uses
-from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.protocol.agents.restart import DATABASE
 
 #: Services of which it is asked what they use.
 MAX_SERVICES = 60

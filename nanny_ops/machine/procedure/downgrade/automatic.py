@@ -17,7 +17,6 @@ from nanny_ops.machine.procedure.downgrade import arguments, installed, restorin
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import result, sample
-from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Breakdown
@@ -29,6 +28,7 @@ from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.machine.trust.downgrade import STEP_MARK
 from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.agents.restart import DATABASE
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.remedy import Remedy
@@ -325,16 +325,9 @@ def _renew_baseline(context: JobContext) -> None:
     if (baseline := health_baseline.of_job(context)) is not None:
         with suppress(MachineError):  # the watch says what follows from a guest that cannot be read
             now = sample.parse(target_query.run_queries(context.target, sample.queries(None, read_only=True)))
-            baseline = replace(baseline, before=_with_log_ends(baseline.before, now))
+            baseline = baseline.with_log_ends(now)
         until = context.now().timestamp() + STARTS_FOR
         context.journal.note(baseline=asdict(replace(baseline, starts_until=until, last=None, counts=[])))
-
-
-def _with_log_ends(before: sample.Look, later: sample.Look) -> sample.Look:
-    """Return a look with the clock and the sizes of logs that a later one has."""
-    tags = ("now\t", "log\t")
-    ends = [row for row in later.rows if row.startswith(tags)]
-    return replace(before, rows=[*ends, *(row for row in before.rows if not row.startswith(tags))])
 
 
 def _suspects(context: JobContext, *, is_repaired: bool) -> list[Suspect]:

@@ -13,6 +13,7 @@ from nanny_ops.machine.procedure.downgrade import (
     installed,
     record,
     restoring,
+    search_data,
     search_step,
 )
 from nanny_ops.machine.procedure.downgrade.installed import Installed
@@ -38,6 +39,8 @@ def check(context: JobContext, order: Downgrade) -> str:
     """Refuse what the record does not allow, before a snapshot is made for it. Raises StepFailed, OSError."""
     if order.restore and not order.is_search_step:
         raise _refused("Only a step of a search installs downgraded updates again.")
+    if order.is_search_step and not has_only_images(context):
+        _refuse_migrated(context, order)
     entries, _, _ = _choose(context, order)
     _choose_images(context, order)
     versions = downgrade.old_versions([*(entry.update for entry in entries), *context.journal.facts.chosen_images])
@@ -59,6 +62,7 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
     reinstalled = restoring.reversed_entries(context, restored, state)  # may fail, so before anything is recorded
     if order.is_search_step:
         search_step.look_before(context)
+        search_data.note_before(context, order)
     if order.images:
         _begin_images(context, order)
     if order.is_search_step:  # a search only tries an update, and so keeps the way back from its old version
@@ -69,10 +73,13 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
     context.journal.note(downgraded=updates, restored=[*(entry.update for entry in restored), *of_images])
     if has_only_images(context):
         return []
-    options = arguments.to_install(context, [*entries, *reinstalled])
+    servers = search_step.application_servers(context) if order.is_search_step else []
+    options = arguments.to_install(context, [*entries, *reinstalled], servers)
     if not any(option.startswith("--downgrade=") for option in options):  # the script would install all updates
         raise _refused("The packages of this task are no longer installed.")
-    return [*options, *(_step_options(context, entries) if order.is_search_step else ())]
+    # The state at the start of a search must stay within reach, and nothing may refuse the way there.
+    leaving = restored if order.is_unattended else entries
+    return [*options, *(_step_options(context, leaving) if order.is_search_step else ())]
 
 
 def has_only_images(context: JobContext) -> bool:
@@ -108,8 +115,18 @@ def judged(context: JobContext, run_result: RunResult) -> RunResult:
     return replace(run_result, reason=" ".join([*words, *describe_restarts(notes)]))
 
 
+def _refuse_migrated(context: JobContext, order: Downgrade) -> None:
+    """Refuse a step that would downgrade over migrated data, and report the updates so that the search can go on."""
+    signs = search_data.review(context, order)
+    if blocked := [source for source in signs if source in order.packages]:
+        recorded = [entry.update for entry in Record.of(context).read() if entry.downgraded]
+        context.remember(restored=downgrade.named(recorded, [*order.packages, *order.restore]))
+        search_step.conclude(context, b"")
+        raise _refused(f"The update of {blocked[0]} may have migrated its data. {signs[blocked[0]]}")
+
+
 def _step_options(context: JobContext, entries: Sequence[Entry]) -> list[str]:
-    """Return the options with which the script saves the way forward; that may take half of the time limit."""
+    """Return the options with which the script first saves these updates as they are, in half of the time limit."""
     names = [one.name for entry in entries for one in entry.update.packages]
     seconds = max(1, int(context.job.timeout_seconds) // 2)
     return [f"--downgrade-step={','.join(names)}", f"--save-seconds={seconds}"]

@@ -22,6 +22,7 @@ def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> 
     return replace(
         report,
         watch=watch,
+        interrupted=search_step.interruption(context) or report.interrupted,
         recent_updates=_recent_updates(context, automatic.last_output(context) or stdout),
         downgraded=_downgraded(context, stdout),
         cautions=[*report.cautions, *cautions][:MAX_STEPS],

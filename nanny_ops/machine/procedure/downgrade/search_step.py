@@ -14,18 +14,22 @@ from nanny_ops.machine.procedure.applications import discovery, update
 from nanny_ops.machine.procedure.downgrade import installed, restoring
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
-from nanny_ops.machine.procedure.health import sample
-from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health import dpkg_failure, sample
+from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import start_period
 from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
+from nanny_ops.machine.procedure.regressions.search_scope import APPLICATION_SERVER
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import Interrupted
+from nanny_ops.protocol.text.plural import first_of
 
 _UNREAD = "The services could not be read before this step, so a failed service may not have been restarted."
 _STATE_UNKNOWN = "The installed versions could not be read after this step, so its updates count as downgraded."
@@ -52,6 +56,13 @@ def before(context: JobContext) -> Look | None:
     return baseline.before if baseline and not baseline.unread else None
 
 
+def application_servers(context: JobContext) -> list[str]:
+    """Return the running servers that each step restarts. They cache code, and the node cannot always tell whose."""
+    look = before(context)
+    running = [one.name for one in look.units.values() if one.is_service and one.sub == "running"] if look else []
+    return [name for name in running if APPLICATION_SERVER.search(name)]
+
+
 def judged(context: JobContext, run_result: RunResult) -> RunResult:
     """Return the result of a step, which has failed only if a package or an image could not be installed."""
     if (failure := update.failure(context)) is None:
@@ -67,6 +78,8 @@ def conclude(context: JobContext, stdout: bytes) -> None:
     if facts.versions_after_step is not None:  # by an earlier supervisor
         return
     named = [*facts.downgraded, *facts.restored]
+    dpkg_failure.record(context, stdout)
+    _renew_baselines(context)
     try:
         packages, images = Record.of(context), Record.of_images(context)
         state = installed.read(context, packages.read())
@@ -80,6 +93,7 @@ def conclude(context: JobContext, stdout: bytes) -> None:
         return
     still = [one for one in named if _is_among(one, pending)]
     context.remember(still_downgraded=still, versions_after_step=state.versions)
+    context.remember(unfinished_after_step=sorted(state.unfinished))
     complete = [one for one in (*of_packages, *of_images) if one not in pending]
     for record in (packages, images):
         try:
@@ -87,6 +101,29 @@ def conclude(context: JobContext, stdout: bytes) -> None:
         except OSError as error:  # a mark that stays only hides earlier updates
             context.log(error)
     _note_in_period(context, stdout, complete)
+
+
+def interruption(context: JobContext) -> Interrupted | None:
+    """Return what dpkg has left unfinished by its own database; a script that was killed cannot report that."""
+    names = context.journal.facts.unfinished_after_step
+    return Interrupted(what=first_of(names, 10)) if names else None
+
+
+def _renew_baselines(context: JobContext) -> None:
+    """Let the next health check judge only this step; else it would count the restarts and errors of earlier ones."""
+    store, order = BaselineStore.of(context), context.plan.downgrade
+    if not context.journal.facts.script_begun or not (baselines := store.all_of(context.job.vmid)):
+        return
+    try:
+        present = sample.parse(target_query.run_queries(context.target, sample.queries(None, read_only=True)))
+        for baseline in baselines:
+            renewed = replace(baseline.with_log_ends(present), last=None, counts=[])
+            if order is not None and order.is_unattended:  # it may begin long after the patch
+                renewed = replace(renewed, starts_until=context.now().timestamp() + STARTS_FOR)
+            store.write(context.job.vmid, renewed)
+    except (MachineError, OSError) as error:
+        context.log(error)
+        context.notes.append("The next health check may count the errors from before this step.")
 
 
 def _named(entries: Sequence[Entry], updates: Sequence[RecentUpdate]) -> list[Entry]:

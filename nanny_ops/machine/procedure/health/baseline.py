@@ -61,6 +61,13 @@ class Baseline:
         names = (unit, unit.removesuffix(".service"))
         return any(fnmatchcase(name, pattern) for name in names for pattern in self.spared)
 
+    def with_log_ends(self, present: Look) -> Self:
+        """Return it with the clock and the sizes of logs of a later look, so that earlier errors no longer count."""
+        tags = ("now\t", "log\t")
+        ends = [row for row in present.rows if row.startswith(tags)]
+        before = replace(self.before, rows=[*ends, *(row for row in self.before.rows if not row.startswith(tags))])
+        return replace(self, before=before)
+
 
 @dataclass(frozen=True)
 class BaselineStore:
@@ -98,6 +105,14 @@ class BaselineStore:
         with contextlib.suppress(OSError, msgspec.DecodeError):
             found = msgspec.json.decode(self._path(vmid, is_carried=False).read_bytes(), type=Baseline)
             self.write(vmid, replace(found, last=None))
+
+    def all_of(self, vmid: int | None) -> list[Baseline]:
+        """Return the node's own baseline of a target and the carried one, whatever their patches."""
+        found = []
+        for is_carried in (False, True):
+            with contextlib.suppress(OSError, msgspec.DecodeError):
+                found.append(msgspec.json.decode(self._path(vmid, is_carried).read_bytes(), type=Baseline))
+        return found
 
     def _path(self, vmid: int | None, is_carried: bool) -> Path:
         # A carried one must not replace the node's own.

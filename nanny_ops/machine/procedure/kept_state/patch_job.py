@@ -45,7 +45,7 @@ def obstacles(context: JobContext) -> Obstacles:
     return Obstacles(shared_volume=shared, not_kept=not_kept)
 
 
-def keep_before_downgrade(context: JobContext) -> KeptState:
+def keep_before_downgrade(context: JobContext, *, may_back_up: bool = True) -> KeptState:
     """Keep the state of the running guest, once for each job; a rollback remains possible. Raises StepFailed."""
     if earlier := [state for state in context.journal.facts.kept_states if state.before == "downgrade"]:
         return earlier[0]
@@ -56,6 +56,8 @@ def keep_before_downgrade(context: JobContext) -> KeptState:
         plan = method.choose(site)
         if plan.method == "snapshot":
             protection_check.before_snapshot(context, pve)
+        elif plan.method == "backup" and not may_back_up:
+            raise StepFailed(Outcome.UNPROTECTED, "The guest's current state was not kept, since that needs a backup.")
         elif plan.method == "backup":
             protection_check.before_backup(context, pve)
         jobs_dir, now = context.directory.parent, context.now().timestamp()

@@ -146,6 +146,18 @@ def _reports_migration(line: str) -> bool:
     return bool(_LOGGED.search(line)) and not _DENIED.search(line)
 
 
+def namesakes(path: str, folder: Folder, updates: Sequence[RecentUpdate]) -> list[str]:
+    """Return the sources that are named like a folder or one of its programs."""
+    words = _words(path, folder)
+    names: Mapping[str, list[str]] = {one.source: [one.source, *(its.name for its in one.packages)] for one in updates}
+    exact = [source for source, own in names.items() if not set(own).isdisjoint(words)]
+    return exact or [source for source, own in names.items() if _are_alike(own, words)]
+
+
+def _words(path: str, folder: Folder) -> list[str]:
+    return [PurePosixPath(path).name, *(name for name in folder.programs if not _INTERPRETER.match(_stem(name)))]
+
+
 def _owners(
     context: JobContext, path: str, folder: Folder, updates: Sequence[RecentUpdate], likely: Sequence[RecentUpdate]
 ) -> list[str]:
@@ -153,16 +165,16 @@ def _owners(
 
     Those are blamed for the folder of a failed service, and for one outside /var/lib, whose name an admin has chosen.
     """
-    words = [PurePosixPath(path).name, *(name for name in folder.programs if not _INTERPRETER.match(_stem(name)))]
-    names: Mapping[str, list[str]] = {one.source: [one.source, *(its.name for its in one.packages)] for one in updates}
-    if exact := [source for source, own in names.items() if not set(own).isdisjoint(words)]:
-        return exact
-    if alike := [source for source, own in names.items() if _are_alike(own, words)]:
-        return alike
+    if found := namesakes(path, folder, updates):
+        return found
     facts = context.journal.facts
     evidence = facts.breakdown.evidence if facts.breakdown else facts.evidence
     failed = [item.subject for item in evidence if item.kind == "status"]
-    return [one.source for one in likely] if _are_alike(failed, words) or not path.startswith("/var/lib/") else []
+    return (
+        [one.source for one in likely]
+        if _are_alike(failed, _words(path, folder)) or not path.startswith("/var/lib/")
+        else []
+    )
 
 
 def _are_alike(names: Sequence[str], others: Sequence[str]) -> bool:

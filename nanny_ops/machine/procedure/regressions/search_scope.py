@@ -26,7 +26,7 @@ MAX_OTHERS = 4
 #: Seconds between the last failure and the last occurrence of an error that belongs to it.
 AT_ONCE = 10
 #: Services to which a web server passes requests over a Unix socket.
-_APPLICATION_SERVER = re.compile(r"php|fpm|wsgi|unicorn|uvicorn|fcgi|puma|daphne")
+APPLICATION_SERVER = re.compile(r"php|fpm|wsgi|unicorn|uvicorn|fcgi|puma|daphne")
 _FRAME = re.compile(r'\s*File "([^"]*)"')
 
 
@@ -46,7 +46,7 @@ def backends(look: Look, service: str) -> list[str]:
     """Return the services to which a web server may pass its requests."""
     found = []
     for item in look.served.items:
-        is_application = item.kind == "socket" and _APPLICATION_SERVER.search(f"{item.unit} {item.program}")
+        is_application = item.kind == "socket" and APPLICATION_SERVER.search(f"{item.unit} {item.program}")
         if (is_application or item.name in look.proxied_ports) and item.unit:
             found.append(item.unit)
     return [] if service in found else list(dict.fromkeys(found))

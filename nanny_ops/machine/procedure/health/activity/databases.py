@@ -1,11 +1,8 @@
 """Tell whether a database server is at a long piece of work, such as the migration for which an application waits."""
 
-import re
-
 from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.protocol.agents.restart import DATABASE
 
-#: The names of services and containers that store the data of others.
-DATABASE = re.compile(r"postgres|patroni|mariadb|mysql|mongo|redis|valkey|influx|clickhouse|(elastic|open)search")
 #: Shares of a CPU. Between these two, a database is at work if it uses twice as much as on average before the patch.
 IDLE, HARD = 0.05, 0.5
 

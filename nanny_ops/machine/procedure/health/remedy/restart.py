@@ -5,13 +5,13 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
 from nanny_ops.machine.procedure.health.sample import Look
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, manager_of
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.patch_scripts.assembled import compact, restart_functions
+from nanny_ops.protocol.agents.restart import DATABASE
 from nanny_ops.protocol.patch_report import LATENT
 
 #: Seconds for the restarts of one look; the watch waits for a service that takes longer.
