@@ -10,7 +10,7 @@ from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpda
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
 from nanny_ops.protocol.downgrade import LEFT, MAX_UPDATES, RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledReport
-from nanny_ops.protocol.kept_state import KeptStates
+from nanny_ops.protocol.kept_state import KeptState, KeptStates
 from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
 from nanny_ops.protocol.pins import MAX_PINS
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
@@ -561,6 +561,7 @@ LISTED = {
     "updater_results": UpdaterResult,
     "service_changes": ServiceChange,
     "intake": Intake,
+    "kept_states": KeptState,
     "connections": Connection,
 }
 SINGLE = {
