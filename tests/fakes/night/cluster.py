@@ -88,7 +88,9 @@ class NightCluster:
             self.named(server).clients.append(self.named(client))
 
     def mount(self, node: str, folder: Path) -> None:
-        """Let a folder be ``/etc/pve`` of a node."""
+        """Let a folder be ``/etc/pve`` of a node; the private folder of all nodes lies beside it."""
+        (folder.parent / "priv").mkdir(exist_ok=True)
+        (folder / "priv").symlink_to("../priv")
         (folder / "local").symlink_to(f"nodes/{node}")
         tree = ConfTree(folder)
         tree.write_members(self.state.name, self.scenario.nodes, quorate=True)
