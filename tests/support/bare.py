@@ -8,7 +8,6 @@ BARE: dict[str, Any] = {
     "probes": [],
     "restart_services": False,
     "undo_losses": False,
-    "auto_downgrade": False,
     "replace_packages": False,
     "portainer_stacks": False,
 }

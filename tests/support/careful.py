@@ -6,7 +6,7 @@ from typing import Any
 from nanny_ops.control.patching import safeguards
 
 #: Leaves a snapshot, the health check, restarts and the rollback, and no further remedy.
-_NO_REMEDIES = dict.fromkeys(("undo_losses", "auto_downgrade", "replace_packages", "portainer_stacks"), False)
+_NO_REMEDIES = dict.fromkeys(("undo_losses", "replace_packages", "portainer_stacks"), False)
 
 
 def policy(given: Mapping[str, Any]) -> dict[str, Any]:

@@ -30,6 +30,8 @@ _STEP_LABELS = {
     "check": "dry run",
     "clients": "health check of clients",
     "probe": "health check",
+    "undone_check": "failed check",
+    "undo": "downgrade",
     "rollback_check": "health check after rollback",
     "recheck": "final health check",
 }

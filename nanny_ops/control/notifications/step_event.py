@@ -83,7 +83,7 @@ def has_next_attempt(tx: Tx, order: StoredOrder) -> bool:
 
 
 def leads_to_rollback(tx: Tx, order: StoredOrder) -> bool:
-    """Return whether an order has found its guest broken, and its rollout rolls the guest back for that."""
+    """Return whether an order has found its guest broken, and its rollout goes on with a remedy for that."""
     target = _target(tx, order)
     return target is not None and target.orders.leads_to_rollback(order.id)
 
@@ -91,6 +91,8 @@ def leads_to_rollback(tx: Tx, order: StoredOrder) -> bool:
 def is_undecided(tx: Tx, order: StoredOrder) -> bool:
     """Return whether the answers above may change, since its rollout has yet to evaluate an order."""
     target = _target(tx, order)
+    if target is not None and target.orders.recheck == order.id and target.waiting_since is not None:
+        return patch_verdict.of(order).level in DOWN  # a repair may follow
     if target is None or target.state != "running" or target.order_id != order.id:
         return False
     parent = parent_of(tx, order)

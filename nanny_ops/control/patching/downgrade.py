@@ -9,6 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.agents.policy import refuses_downgrade
 from nanny_ops.protocol.downgrade import Downgrade
+from nanny_ops.protocol.remedies import Undo
 from nanny_ops.protocol.text.clock import parse_reported
 
 #: The kind of the parent order that places a downgrade, its check, and the steps of a search.
@@ -18,6 +19,7 @@ PARENT_KIND = "downgrade"
 @dataclass(frozen=True, kw_only=True)
 class _Spec:
     downgrade: Downgrade | None = None
+    undo: Undo | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -28,6 +30,11 @@ class _Result:
 def is_downgrade(order: StoredOrder) -> bool:
     """Return whether an order is a patch that takes updates back."""
     return order.kind == "patch" and order.request_as(_Spec).downgrade is not None
+
+
+def is_undo(order: StoredOrder) -> bool:
+    """Return whether an order is the task with which a rollout repairs a guest after an earlier patch."""
+    return order.kind == "patch" and order.request_as(_Spec).undo is not None
 
 
 def is_search_step(order: StoredOrder) -> bool:

@@ -52,8 +52,7 @@ from nanny_ops.protocol.agents.policy import (
     how_to_allow,
     how_to_allow_order,
 )
-from nanny_ops.protocol.logic import target_key, way_back
-from nanny_ops.protocol.logic.way_back import Way
+from nanny_ops.protocol.logic import remedy, target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.pve import pending_changes
@@ -320,7 +319,8 @@ class Forecast:
     def _may_roll_back(self, shield: Shield) -> bool:
         terms = self._work.terms
         is_checked = bool(terms.probes) or any(hook.stage == "post" for hook in terms.hooks)
-        return is_checked and Way.ROLLBACK in way_back.of(terms, has_snapshot=shield.kind == "snapshot")
+        facts = remedy.Facts(is_allowed=terms.rollback == "auto", has_snapshot=shield.kind == "snapshot")
+        return is_checked and remedy.why_no_rollback(facts) is None
 
     def _of_policy(self, machine: Candidate, agent: Agent, rules: PolicyReport) -> Iterator[str]:
         where = f"The local policy of {agent.hostname}"

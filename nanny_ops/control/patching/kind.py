@@ -183,7 +183,6 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             fixes=spec.fixes,
             pins=spec.pins_on_node,
             restart_also=spec.restart_also,
-            clone_only=spec.clone_only,
             limit=spec.limit,
             release_upgrade=spec.release_upgrade,
             downgrade=patch_downgrade.for_agent(order),
@@ -255,8 +254,6 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             policies.require_downgrades(tx, agent, order.vmid, now)
         if spec.release_upgrade:
             policies.require_allowed(tx, agent, RELEASE_UPGRADE, order.vmid, now, mode="apply")
-        if spec.clone_only:
-            policies.require_rehearsals(tx, agent, now)
         _require_allowed(tx, agent, target, spec, None if spec.release_upgrade else script, now)
         return order.with_request(replace(spec, node_script=node_script))
 
@@ -319,8 +316,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         """Ask for an inventory if the guest may have been started or stopped; else it would lag for minutes."""
         rolled_back = order.outcome in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED)
         spec = order.request_as(PatchSpec)
-        # The last inventory may show the lock under which the guest was cloned, and the next try would wait for it.
-        if order.vmid and order.started_at and (rolled_back or spec.start_stopped or spec.clone_only):
+        if order.vmid and order.started_at and (rolled_back or spec.start_stopped):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
         if spec.regression_check is not None and order.result is None:
             observation_progress.after_failed_check(tx, order)

@@ -280,4 +280,4 @@ def _row(
 def covers_all_packages(order: StoredOrder) -> bool:
     """Check whether the order covered all packages; if not, a missing package means nothing."""
     spec = order.request_as(PatchSpec)
-    return not (spec.only or spec.security_only or spec.downgrade)
+    return not (spec.only or spec.security_only or spec.downgrade or spec.undo)

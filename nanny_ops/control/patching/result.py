@@ -45,6 +45,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, NotFound, OperationMismatch
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import RUNNING, SCRIPT, WATCH
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport, Step, restored
@@ -245,6 +246,9 @@ def _remember(
     if patch_downgrade.is_search_step(ended):
         _remember_step(tx, ended, changes, report, now)
         return
+    if patch_downgrade.is_undo(ended):
+        _remember_undo(tx, ended, report, now)
+        return
     if not is_void:
         package.remember(tx, ended, changes, now, report, status_update.inventory_of(tx, ended, report))
     undone_patch.after_downgrade(tx, ended, report, now)
@@ -274,6 +278,21 @@ def _remember_step(
     recent_updates.remember_restarts(tx, step)
     search_step.remember(tx, step, report, now)
     pinning.remember(tx, status_update.place(tx, step), step.request_as(PatchSpec), report)
+
+
+def _remember_undo(tx: Tx, task: StoredOrder, report: PatchReport | None, now: datetime) -> None:
+    """Store what the repair after an earlier patch has changed. If it has failed, its rollout blames that patch."""
+    package.remember(tx, task, None, now, report, status_update.inventory_of(tx, task, report))
+    is_repaired = report is not None and report.end == StepEnd.DOWNGRADED
+    if is_repaired:
+        undone_patch.after_downgrade(tx, task, report, now)
+    snapshot_update.remember(tx, task, report, now)
+    status_update.remember(tx, task, report, now, is_complete=False)
+    recent_updates.remember_restarts(tx, task)
+    recent_updates.remember(tx, task, report, now)
+    if is_repaired:
+        failure_history.record(tx, task, patch_verdict.of(task))
+    pinning.remember(tx, status_update.place(tx, task), task.request_as(PatchSpec), report)
 
 
 def _left_open(tx: Tx, order: StoredOrder) -> str:

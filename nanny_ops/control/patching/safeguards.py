@@ -47,7 +47,6 @@ class Policy:
     save_packages: bool = True
     rollback: Rollback = "auto"
     undo_losses: bool = True
-    auto_downgrade: bool = True
     replace_packages: bool = True
     portainer_stacks: bool = True
 
@@ -80,7 +79,6 @@ _NODE = Policy(
     protect="none",
     backup_storage="",
     undo_losses=False,
-    auto_downgrade=False,
     replace_packages=False,
     portainer_stacks=False,
 )
@@ -159,7 +157,7 @@ def are_left_out(terms: PatchTerms, agent: Agent) -> bool:
 def without(terms: T) -> T:
     """Return terms without the safeguards that NannyAgent lacks."""
     bare = replace(terms, protect="none", backup_storage="", snapshot_keep=None, snapshot_max_age_hours=None, probes=[])
-    return replace(bare, undo_losses=False, auto_downgrade=False, replace_packages=False, portainer_stacks=False)
+    return replace(bare, undo_losses=False, replace_packages=False, portainer_stacks=False)
 
 
 def work_of(schedule_fields: Mapping[str, Any]) -> Work:

@@ -50,13 +50,16 @@ def judge_order(order: StoredOrder, report: Mapping[str, Any] | None) -> dict[st
 
 
 def judge_target(tx: Tx, team_id: str, orders: Mapping[str, str], facts: Facts) -> TargetVerdict:
-    """Judge a target of a rollout or a maintenance; ``orders`` has the ID of the last order of each of its steps."""
+    """Judge a target of a rollout or a maintenance; ``orders`` has the ID of the last order of each of its steps.
+
+    A step that ``facts`` has already is not read.
+    """
     if facts.step == "patch" and facts.state in {"pending", "running"}:
         return judge(facts)
     found = order_store.get_many(tx, [orders[step] for step in STEPS if step in orders])
     steps: dict[str, Any] = {
         step: facts_of(tx, order)
         for step in STEPS
-        if (order := found.get(orders.get(step, ""))) and order.team_id == team_id
+        if getattr(facts, step) is None and (order := found.get(orders.get(step, ""))) and order.team_id == team_id
     }
     return judge(replace(facts, **steps))

@@ -147,7 +147,7 @@ def _try_anew(run: Run, target: Target) -> None:
     rollback = order_store.find(run.tx, orders.rollback)
     was_untouched = rollback is None or patch_verdict.end_of(run.tx, rollback) is StepEnd.FAILED
     if orders.failed_check and was_untouched:  # a person may have repaired it, so it is checked first
-        orders = replace(orders, probe="", failed_check="", rollback="")
+        orders = replace(orders, probe="", failed_check="", undo="", rollback="")
     outcome = None if target.step == "patch" else "ok"
     transition.go_to(run, target, replace(target, outcome=outcome, orders=orders), target.step)
 

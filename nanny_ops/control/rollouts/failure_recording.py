@@ -11,6 +11,7 @@ from nanny_ops.control.patching import snapshot_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
@@ -25,11 +26,17 @@ def record(tx: Tx, terms: RolloutTerms, target: Target, verdict: TargetVerdict) 
         return
     # The history has a round since its end, and later tries may have added to it. Only a later loss is news.
     done = verdict.search.try_of(patch.id) if verdict.search else None
-    if done is not None and not (done.result == "passed" and verdict.level in DOWN):
+    is_harmed = verdict.level in DOWN or verdict.reason(Outcome.ROLLED_BACK) is not None
+    if done is not None and not (done.result == "passed" and is_harmed):
         return
-    later_checks = [key for key in (target.orders.recheck, target.orders.probe) if key]
-    failure_history.record(tx, patch, verdict, later_checks, is_present=done is not None)
-    if verdict.level in PASSED and patch_verdict.of(patch).level not in PASSED:  # it was checked on another node
+    orders = target.orders
+    is_repaired = bool(orders.undone_check or orders.bisection)
+    if is_harmed or not is_repaired:  # the repair and its bisection have recorded what they hold
+        later_checks = [key for key in (orders.recheck, orders.probe) if key]
+        own = verdict.without("downgraded") if is_repaired else verdict
+        failure_history.record(tx, patch, own, later_checks, is_present=done is not None or is_repaired)
+    # A check on another node, or a repair, has ended the doubt for which its snapshot was kept.
+    if verdict.level in PASSED and (orders.undo or patch_verdict.of(patch).level not in PASSED):
         snapshot_update.let_expire(tx, patch)
     if terms.continues and patch.vmid is not None and verdict.level not in DOWN:
         _expire_earlier(tx, terms, target, patch, has_passed=verdict.level in PASSED)

@@ -5,6 +5,7 @@ from typing import assert_never
 
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import kernel
 from nanny_ops.control.patching.failure import boot_failure, failure_history
 from nanny_ops.control.patching.spec import PatchSpec
@@ -20,9 +21,12 @@ from nanny_ops.control.rollouts import (
     version_limit,
     window,
 )
+from nanny_ops.control.rollouts.repair import choice
+from nanny_ops.control.rollouts.repair import result as repair_result
 from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.control.rollouts.target_end import Ending
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
@@ -54,7 +58,7 @@ def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -
         case Next.CHECK:
             _check(run, target, order, ended)
         case Next.UNDO:
-            _roll_back(run, target, order, ended)
+            _repair(run, target, order, ended)
         case Next.SKIP:
             transition.end(run, target, "skipped", ended.outcome, ended.reason)
         case Next.MISS:
@@ -82,7 +86,7 @@ def _has_only_prepared(run: Run, target: Target, order: StoredOrder, ended: Endi
         return False
     # Without updates the patch would only make a backup, which nothing but a reboot needs.
     is_needless = order.outcome == Outcome.NOTHING_TO_DO and backup_check.applies(run, target, order)
-    if is_needless and not progress.is_open(target) and not _needs_reboot(run, order):
+    if is_needless and not progress.is_open(target) and not _needs_reboot(run, target, order):
         transition.end(run, target, "succeeded", order.outcome, order.reason)
     else:
         transition.wait(run, target, "")  # if the check has failed, the patch will say why
@@ -90,7 +94,9 @@ def _has_only_prepared(run: Run, target: Target, order: StoredOrder, ended: Endi
 
 
 def _go_on(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
-    if target.step == "patch":
+    if patch_downgrade.is_undo(order):
+        _after_repair(run, target, order)
+    elif target.step == "patch":
         _after_patch(run, target, order)
     elif target.step == "reboot":
         transition.go_to(run, target, target, "probe")
@@ -114,13 +120,41 @@ def _patch_again(run: Run, target: Target, check: StoredOrder) -> None:
     transition.go_to(run, target, replace(target, orders=replace(target.orders, probe="")), "patch")
 
 
+def _after_repair(run: Run, target: Target, task: StoredOrder) -> None:
+    """Go on with a guest that works again after a downgrade; it still gets the reboot that its patch requires."""
+    target.orders = _after_last_undo(target.orders, task)
+    run.suspects = None
+    patch = order_store.find(run.tx, target.orders.patch)
+    if failure := repair_result.failure(run.tx, target.orders):
+        transition.fail(run, target, Outcome.UNHEALTHY, failure)
+        return
+    if patch is not None:
+        version_limit.record(run, target, patch)
+        run.tested = None
+    outcome = Outcome.OK if target.outcome in {None, Outcome.UNHEALTHY} else target.outcome
+    is_before_reboot = not (target.orders.reboot or verification.is_late(run, target))
+    is_due = patch is not None and is_before_reboot and _needs_reboot(run, target, patch)
+    if is_due and not _why_reboot_is_unsafe(repair_result.report_of(run.tx, target.orders)):
+        patched = replace(target, outcome=outcome, orders=replace(target.orders, probe=""))
+        transition.go_to(run, target, patched, "reboot")
+    else:
+        transition.end(run, target, "succeeded", outcome, "")
+
+
+def _after_last_undo(orders: TargetOrders, task: StoredOrder) -> TargetOrders:
+    return replace(orders, undo=task.id, undone_check=orders.failed_check, failed_check="")
+
+
 def _after_patch(run: Run, target: Target, patch: StoredOrder) -> None:
     """Reboot a patched target by the rollout's rule, or end it."""
+    if failure := repair_result.failure(run.tx, target.orders):
+        transition.fail(run, target, Outcome.UNHEALTHY, failure)
+        return
     version_limit.record(run, target, patch)
     patched = replace(target, outcome=patch.outcome)
-    report = verification.report_of(run, patch.id)
-    reason = patch.reason
-    if _needs_reboot(run, patch):
+    report = repair_result.report_of(run.tx, target.orders)
+    reason = "" if target.orders.bisection else patch.reason
+    if _needs_reboot(run, target, patch):
         if futile := _why_reboot_is_futile(run, patch):
             transition.end(run, target, "missed", Outcome.PARTIAL, futile)
             return
@@ -146,14 +180,14 @@ def _has_changed(run: Run, patch: StoredOrder) -> bool:
     return patch.outcome == Outcome.OK or bool(failure_history.changes_of(run.tx, patch.id))
 
 
-def _needs_reboot(run: Run, patch: StoredOrder) -> bool:
+def _needs_reboot(run: Run, target: Target, patch: StoredOrder) -> bool:
     if run.request.reboot == "never" or not _has_installed(run, patch):
         return False
-    report = verification.report_of(run, patch.id)
+    report = repair_result.report_of(run.tx, target.orders)
     if report.found == "stopped":  # it ran only for its patch, and its next start is as good as a reboot
         return False
     spec = patch.request_as(PatchSpec)
-    has_changed = _has_changed(run, patch)
+    has_changed = _has_changed(run, patch) or bool(target.orders.bisection)
     if spec.follows and not has_changed:  # such a try keeps no snapshot, so a failed boot would have no way back
         return False
     return run.request.reboot == "always" or (spec.reboot == "always" and has_changed) or bool(report.reboot_required)
@@ -227,23 +261,27 @@ def _check(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
         _fail(run, target, order, ended)  # a check could not make a success of it
 
 
-def _roll_back(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
-    """Let the next order roll a broken guest back; ``next_order`` drafts it."""
+def _repair(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
+    """Let the next order be a remedy for a broken guest, if any is left; ``repair`` drafts it."""
     if target.step == "patch" and ended.end not in {StepEnd.BROKEN_AND_MOVED, StepEnd.BROKE_CLIENTS}:
-        # Its job has read the same table, and had no snapshot or was not allowed to use it.
-        _fail(run, target, order, ended)
+        _fail(run, target, order, ended)  # its job has tried all remedies
         return
     if target.step == "reboot" and (patch := order_store.find(run.tx, target.orders.patch)):
         boot_failure.name_suspects(run.tx, patch)
-    if verification.may_roll_back(run, target):
-        found_broken = replace(target, orders=replace(target.orders, failed_check=order.id))
-        transition.go_to(run, target, found_broken, "probe", ended.reason)
+    if patch_downgrade.is_undo(order):
+        broken = replace(target, orders=replace(target.orders, undo=order.id))
+    else:
+        broken = replace(target, orders=target.orders.found_broken(order.id))
+    if choice.is_possible(run, broken):
+        transition.go_to(run, target, broken, "probe", ended.reason)
     else:
         _fail(run, target, order, ended)
 
 
 def _fail(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
-    if order.kind == "rollback":
+    if patch_downgrade.is_undo(order):
+        target.orders = _after_last_undo(target.orders, order)
+    elif order.kind == "rollback":
         target.orders = replace(target.orders, rollback=order.id)
     elif target.orders.rollback:
         target.orders = replace(target.orders, rollback_check=order.id)

@@ -21,6 +21,8 @@ from nanny_ops.control.rollouts import (
     version_limit,
 )
 from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts.repair import choice
+from nanny_ops.control.rollouts.repair import drafts as repair_drafts
 from nanny_ops.control.rollouts.repeat import bounds, catch_up, drafts, progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
@@ -51,12 +53,8 @@ def place(run: Run, target: Target, machine: Candidate, latest: datetime) -> Non
         only_looks = child.id == orders.check
     elif target.step == "reboot":
         child = _draft(run, target, machine)
-    elif verification.is_rollback_due(target):
-        snapshot = verification.snapshot_of(run, target)
-        must_start = target.orders.failed_check == target.orders.reboot
-        child = rollout_order.draft_rollback(
-            run.tx, machine, snapshot, run.order.created_by, run.now, patch_id=orders.patch, start=must_start
-        )
+    elif choice.is_due(target):
+        child = repair_drafts.next_remedy(run, target, machine)
     else:
         child = _health_check(run, target, machine)
     child = _with_limits(run, target, child, latest)
@@ -155,7 +153,7 @@ def _with_limits(run: Run, target: Target, child: StoredOrder, latest: datetime)
         child.spec,
         estimate_seconds=int(needs(run, target).total_seconds()),
         attempt=last[0].spec.attempt + 1 if last else 0,
-        is_urgent=verification.is_urgent(run, target),
+        is_urgent=choice.is_urgent(run, target),
     )
     # No lease is given after the expiry, so an agent that comes back late begins nothing that would overrun.
     expires_at = min(latest, run.now + timedelta(seconds=run.request.wait_seconds))

@@ -1,8 +1,8 @@
 """The recheck: before the report of a run, each changed target is compared once more with its state before the patch.
 
-Within the window it may restart the services of a lost function; outside it only reads. What it finds is never rolled
-back: by then the guest has served for a while.
-A target keeps its state meanwhile; ``waiting_since`` is set until the result is part of its verdict.
+Within the window it may restart the services of a lost function; outside it only reads. A guest that it finds broken
+goes back to the step ``probe``, and is repaired like one that has failed after its reboot.
+A target keeps its state during the check; ``waiting_since`` is set until the result is part of its verdict.
 """
 
 from collections import Counter
@@ -18,10 +18,11 @@ from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.rollouts import limits, retry, transition, verification, window
+from nanny_ops.control.rollouts import limits, retry, target_end, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.clients import blame
+from nanny_ops.control.rollouts.repair import choice
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -69,7 +70,7 @@ def collect(run: Run) -> bool:
     for target in ordered:
         child = children.get(target.orders.recheck)
         if (child is None or child.status not in OPEN) and not _repeat(run, target):
-            _end(run, target)
+            _judge(run, target)
     _place_next(run, [target for target in targets if target.waiting_since])
     return any(target.waiting_since for target in targets)
 
@@ -108,6 +109,18 @@ def results(tx: Tx, targets: Sequence[Target]) -> dict[TargetId, bool]:
 
 def _in_recheck(run: Run) -> list[Target]:
     return rollout_store.in_recheck(run.tx, run.order.id) if run.request.recheck_minutes else []
+
+
+def _judge(run: Run, target: Target) -> None:
+    """End the recheck of a target, or begin its repair."""
+    check = target.orders.recheck
+    watch = verification.report_of(run, check).watch
+    if watch is not None and watch.result == "broken" and run.repairs:
+        broken = replace(target, orders=replace(target.orders.found_broken(check), probe=check, recheck=""))
+        if choice.is_possible(run, broken):
+            transition.go_to(run, target, broken, "probe", target_end.cause_of_rollback(run, broken))
+            return
+    _end(run, target)
 
 
 def _end(run: Run, target: Target) -> None:

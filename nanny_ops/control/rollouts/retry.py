@@ -8,6 +8,7 @@ from datetime import timedelta
 from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
@@ -60,11 +61,14 @@ def last_attempt(run: Run, target: Target, order_id: str) -> tuple[StoredOrder, 
     order = order_store.find(run.tx, order_id) if order_id else None
     if order is None or order.finished_at is None or order.team_id != target.team_id:
         return None
-    if order.id == target.orders.failed_check:  # it has found the guest broken, whatever else it met
+    if order.id in {
+        target.orders.failed_check,
+        target.orders.undo,
+    }:  # it has found the guest broken, whatever else it met
         return None
     end = patch_verdict.end_of(run.tx, order)
     is_check = order.kind == "patch" and order.spec.mode == "dry-run"
-    if end is StepEnd.OUT_OF_SIGHT and is_check:
+    if end is StepEnd.OUT_OF_SIGHT and (is_check or patch_downgrade.is_undo(order)):
         return order, Next.FOLLOW
     if end is StepEnd.INTERRUPTED:
         return order, Next.FOLLOW

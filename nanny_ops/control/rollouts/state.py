@@ -72,6 +72,8 @@ class Run:
     suspects: Suspects | None = field(default=None, init=False)
     #: And the names of the targets that have failed, and still get another try.
     undecided: list[str] | None = field(default=None, init=False)
+    #: And the packages of each open bisection, by the name of its target.
+    searches: dict[str, set[str]] | None = field(default=None, init=False)
 
     @classmethod
     def load(cls, tx: Tx, order: StoredOrder, now: datetime) -> Self:
@@ -87,6 +89,11 @@ class Run:
     def is_last_ring(self) -> bool:
         """Return whether no ring follows the current one."""
         return self.progress.ring == len(self.progress.rings) - 1
+
+    @property
+    def repairs(self) -> bool:
+        """Return whether guests that may be broken are still checked and repaired; only a person stops that."""
+        return not (self.ring.skipped or self.progress.is_stopped_by_person)
 
     def ring_counts(self) -> Counter[str]:
         """Return the number of the current ring's targets by state."""

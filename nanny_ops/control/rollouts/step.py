@@ -23,13 +23,13 @@ from nanny_ops.control.rollouts import (
     recheck,
     rings_after_failure,
     transition,
-    verification,
     window,
 )
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.repair import choice
 from nanny_ops.control.rollouts.repeat import snapshots
 from nanny_ops.control.rollouts.repeat.progress import is_open
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
@@ -62,7 +62,7 @@ def advance(run: Run) -> datetime | None:
         next_at = _advance_ring(run)
     if progress.state not in ACTIVE:
         next_at = _hold(run)
-    elif is_rechecking and next_at is not None:  # a recheck may have to be repeated after the window has closed
+    elif next_at is not None and (is_rechecking or _is_repairing(run)):  # both go on after the window has closed
         next_at = min(next_at, run.now + AGAIN)
     if next_at is None and (progress.state == "halted" or run.order.status not in OPEN):
         snapshots.after_run(run)
@@ -74,7 +74,7 @@ def admit(run: Run, child: StoredOrder) -> str:
     """Return why an order may not begin: the rollout, its window or the fleet may have changed since it was placed."""
     if child.kind == "patch" and (child.request_as(PatchSpec).is_recheck or child.request_as(PatchSpec).client):
         return ""
-    if child.spec.is_urgent and _sees_to_urgent(run):
+    if child.spec.is_urgent and run.repairs:
         return ""
     if run.progress.state not in ACTIVE:
         return f"The rollout is {run.progress.state.replace('_', ' ')}."
@@ -113,7 +113,7 @@ def _advance_ring(run: Run) -> datetime | None:
     if _halt_if_failed(run):
         return None
     counts = run.budget_counts()
-    if not (counts["pending"] or counts["running"]):
+    if not (counts["pending"] or counts["running"] or _is_repairing(run)):
         return run.now if idle_canary.replace_one(run, fleet) else _finish_ring(run)
     if _will_exceed_budget(run, counts["failed"]):
         ready = [target for target in ready if target.step != "patch"]
@@ -144,7 +144,7 @@ def _ready(run: Run, fleet: Availability) -> list[Target]:
     for target in rollout_store.in_state(run.tx, run.progress, "pending"):
         if target.step == "probe" and not rollout_target.verify(run, fleet, target):
             continue
-        if verification.is_urgent(run, target):
+        if choice.is_urgent(run, target):
             _start_urgent(run, fleet, target)
         else:
             ready.append(target)
@@ -153,21 +153,21 @@ def _ready(run: Run, fleet: Availability) -> list[Target]:
 
 def _has_urgent(run: Run) -> bool:
     pending = rollout_store.in_state(run.tx, run.progress, "pending")
-    return any(verification.is_urgent(run, target) for target in pending)
+    return any(choice.is_urgent(run, target) for target in pending)
+
+
+def _is_repairing(run: Run) -> bool:
+    """Return whether a target that its recheck has found broken is still open; it may be of an earlier ring."""
+    return bool(run.request.recheck_minutes) and rollout_store.count_found_broken(run.tx, run.order.id) > 0
 
 
 def _start_urgent(run: Run, fleet: Availability, target: Target) -> None:
-    """Check or roll back a guest that may be broken; that waits neither for room in the ring nor for a window."""
+    """Check or repair a guest that may be broken; that waits neither for room in the ring nor for a window."""
     rollout_target.start(run, fleet, target, run.now + timedelta(seconds=run.request.wait_seconds))
 
 
-def _sees_to_urgent(run: Run) -> bool:
-    """Return whether guests that may be broken are still checked and rolled back; only a person stops that."""
-    return not (run.ring.skipped or run.progress.is_stopped_by_person)
-
-
 def _will_exceed_budget(run: Run, failed: int) -> bool:
-    """Return whether the ring will have too many failures once its broken guests are rolled back."""
+    """Return whether the ring will have too many failures if its broken guests are rolled back."""
     if run.request.policy.protect == "none":
         return False
     broken = rollout_store.count_found_broken(run.tx, run.order.id)
@@ -381,9 +381,15 @@ def _recheck(run: Run) -> datetime | None:
         run.ring.recheck = "placed"
         progress.bake_until = None
         recheck.place(run)
-    if recheck.collect(run):
+    is_rechecking = recheck.collect(run)
+    is_repairing = _see_to_urgent(run) | _withdraw(run)
+    if is_rechecking:
         run.enter("running", "The services of all changed targets are being checked again.")
         return run.now + AGAIN
+    if is_repairing:
+        run.enter("running", "The guests that have failed the second health check are being repaired.")
+        return run.now + AGAIN
+    rollout_target.give_up_broken(run, "Too much time has passed since the health check.")
     _complete(run)
     return None
 
@@ -452,12 +458,12 @@ def _end_early(run: Run) -> datetime | None:
 
 def _see_to_urgent(run: Run) -> bool:
     """Go on with the guests that may be broken although others have halted the rollout; return whether any waits."""
-    if not _sees_to_urgent(run):
+    if not run.repairs:
         return False
     fleet = _fleet(run)
     waits = False
     for target in rollout_store.in_state(run.tx, run.progress, "pending"):
-        if not verification.is_urgent(run, target):
+        if not choice.is_urgent(run, target):
             continue
         if rollout_target.verify(run, fleet, target):
             _start_urgent(run, fleet, target)
@@ -472,7 +478,7 @@ def _withdraw(run: Run) -> bool:
     orders = order_store.get_many(run.tx, [target.order_id for target in running])
     for target in running:
         is_urgent = target.order_id in orders and orders[target.order_id].spec.is_urgent
-        if not (is_urgent and _sees_to_urgent(run)):
+        if not (is_urgent and run.repairs):
             rollout_target.withdraw(run, target)
     return any(target.state == "running" for target in running)
 

@@ -30,6 +30,7 @@ from nanny_ops.control.rollouts import (
 )
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.clients import rounds as client_rounds
+from nanny_ops.control.rollouts.repair import bisection, choice
 from nanny_ops.control.rollouts.repeat import catch_up, others
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store, wait_store
@@ -56,7 +57,7 @@ def collect(run: Run) -> list[tuple[Target, StoredOrder]]:
     still_open = []
     for target in running:
         child = children.get(target.order_id)
-        if client_rounds.hold(run, target, child):
+        if (child is not None and bisection.is_awaited(run, target, child)) or client_rounds.hold(run, target, child):
             continue
         if child is None or child.team_id != target.team_id:
             transition.fail(run, target, Outcome.UNKNOWN, GONE)
@@ -110,7 +111,7 @@ def end_due_tries(run: Run) -> None:
 
 
 def give_up_broken(run: Run, reason: str) -> None:
-    """End the targets that wait for their rollback or its check as failed, so that they do not pass as skipped."""
+    """End the targets that wait for a remedy or its check as failed, so that they do not pass as skipped."""
     for target in rollout_store.in_state(run.tx, run.progress, "pending"):
         if target.orders.failed_check:
             transition.give_up(run, target, Outcome.CANCELLED, reason)
@@ -125,13 +126,15 @@ def verify(run: Run, fleet: Availability, target: Target) -> bool:
     if machine is None:
         transition.fail(run, target, Outcome.TARGET_LOST, GONE)
         return False
-    if verification.is_rollback_due(target) and _is_evidence_outdated(run, fleet, target, machine):
-        transition.change(run, target, replace(target, orders=replace(target.orders, failed_check="", probe="")))
+    if choice.is_due(target) and _is_evidence_outdated(run, fleet, target, machine):
+        transition.change(
+            run, target, replace(target, orders=replace(target.orders, failed_check="", undo="", probe=""))
+        )
     if target.orders.failed_check:
-        return verification.is_rollback_due(target) or _may_check(run, target, target.orders.rollback)
+        return choice.is_due(target) or _may_check(run, target, target.orders.rollback)
     needs_order = _has_something_to_check(run, target, machine)
     # The node itself tells whether a guest that may be broken runs; the inventory could only delay that.
-    if not (needs_order and verification.is_urgent(run, target)) and not _is_back(run, fleet, target, machine):
+    if not (needs_order and choice.is_urgent(run, target)) and not _is_back(run, fleet, target, machine):
         return False
     if not needs_order:
         transition.end(run, target, "succeeded", target.outcome, "")
@@ -187,11 +190,11 @@ def _exclusion(run: Run, target: Target, machine: Candidate) -> str:
 
 
 def _is_evidence_outdated(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:
-    """Return whether a guest that is to be rolled back has to be checked again first.
+    """Return whether a guest that is to be repaired has to be checked again first.
 
     That is so after a long wait, and if a guest that did not start has been started since.
     """
-    if not verification.is_urgent(run, target):
+    if not choice.is_urgent(run, target):
         return True
     found = order_store.find(run.tx, target.orders.failed_check)
     if found is None or found.vmid is None or patch_verdict.end_of(run.tx, found) is not StepEnd.DID_NOT_START:
@@ -250,6 +253,7 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
         return Obstacle(Answer.WAIT_BRIEFLY, f"No agent is online on {machine.node}.")
     reason = version_limit.wait_reason(run, target) or _rehearsal_reason(run, target, machine)
     reason = reason or others.wait_reason(run, target) or catch_up.wait_reason(run, target)
+    reason = reason or bisection.wait_reason(run, target)
     return Obstacle(Answer.WAIT, reason) if reason else None
 
 

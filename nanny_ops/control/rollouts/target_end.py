@@ -8,13 +8,14 @@ from dataclasses import dataclass
 
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import retry, verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic import health, incomplete, step_end
-from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import SECOND
@@ -50,20 +51,21 @@ def of(run: Run, target: Target, order: StoredOrder) -> Ending:
     if order.kind == "rollback":
         return _of_rollback(run, target, order, own)
     if target.step == "probe":
-        return _of_check(run, target, order, own)
+        return (_of_undo if patch_downgrade.is_undo(order) else _of_check)(run, target, order, own)
     return own
 
 
 def cause_of_rollback(run: Run, target: Target) -> str:
-    """Return the sentence that says why a guest is rolled back."""
+    """Return the sentence that says why a guest is repaired."""
     found = order_store.find(run.tx, target.orders.failed_check)
     if found is None:
         return ""
     if found.kind == "reboot":
         return f"The target did not come back from its reboot: {found.reason}"
     report = verification.report_of(run, found.id)
-    when = "the reboot" if target.orders.reboot else "the patch"
-    return f"Not healthy after {when}: {_complaint(run, target, report) or found.reason}".strip()
+    when = "after the reboot" if target.orders.reboot else "after the patch"
+    when = "in the second health check" if found.request_as(PatchSpec).is_recheck else when
+    return f"Not healthy {when}: {_complaint(run, target, report) or found.reason}".strip()
 
 
 def _is_incomplete(run: Run, target: Target, patch: StoredOrder, end: StepEnd) -> bool:
@@ -89,6 +91,23 @@ def _of_rollback(run: Run, target: Target, order: StoredOrder, own: Ending) -> E
     if own.end is StepEnd.ROLLBACK_FAILED:
         return Ending(own.end, Outcome.ROLLBACK_FAILED, f"{cause_of_rollback(run, target)} {order.reason}")
     return own
+
+
+def _of_undo(run: Run, target: Target, task: StoredOrder, own: Ending) -> Ending:
+    """Judge the task that was to repair a guest; the guest is still broken unless the task has seen it work."""
+    report, undo = verification.report_of(run, task.id), task.request_as(PatchSpec).undo
+    if step_end.follows(own.end) in {Next.REPEAT, Next.FOLLOW, Next.AWAIT_LOCK, Next.RETRY, Next.CHECK}:
+        return own
+    cause = cause_of_rollback(run, target)
+    has_recovered = own.end in {StepEnd.DONE, StepEnd.NOTHING_TO_DO} and not (undo and undo.for_clients)
+    is_healthy = report.watch is not None and report.watch.result == "healthy"
+    if is_healthy and (own.end is StepEnd.DOWNGRADED or has_recovered):
+        return Ending(own.end, target.outcome, "")
+    if own.end is StepEnd.FAILED and report.remedies is None and patch_verdict.of(task).changed is not False:
+        return Ending(own.end, Outcome.UNHEALTHY, f"{cause} The result of the downgrade is unknown. {task.reason}")
+    return Ending(
+        StepEnd.UNHEALTHY, Outcome.UNHEALTHY, f"{cause} No downgrade has repaired the guest. {task.reason}".strip()
+    )
 
 
 def _of_check(run: Run, target: Target, order: StoredOrder, own: Ending) -> Ending:

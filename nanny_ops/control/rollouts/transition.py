@@ -93,7 +93,7 @@ def give_up(run: Run, target: Target, outcome: str, reason: str) -> None:
         fail(run, target, Outcome.ROLLBACK_FAILED, f"{unseen} {reason} {target_end.cause_of_rollback(run, target)}")
     elif target.orders.failed_check:
         cause = target_end.cause_of_rollback(run, target)
-        fail(run, target, Outcome.UNHEALTHY, f"{cause} The guest could not be rolled back. {reason}")
+        fail(run, target, Outcome.UNHEALTHY, f"{cause} The guest could not be repaired. {reason}")
     else:
         fail(run, target, Outcome.UNHEALTHY, reason)
 
@@ -102,7 +102,7 @@ def fail(run: Run, target: Target, outcome: str | None, reason: str) -> None:
     """End a target as failed."""
     orders = target.orders
     if orders.failed_check:
-        # The verdict reads the evidence from the order ``probe``, which by now is the rollback or the check after it.
+        # The verdict reads the evidence from the order ``probe``, which by now is a remedy or the check after it.
         is_check = orders.failed_check not in {orders.patch, orders.reboot}
         target.orders = replace(orders, probe=orders.failed_check if is_check else "")
     end(run, target, "failed", outcome, reason)

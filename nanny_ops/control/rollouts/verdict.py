@@ -9,6 +9,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import search_summary
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import failure_recording
+from nanny_ops.control.rollouts.repair import result as repair_result
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic.judge import Facts, judge
@@ -71,6 +72,7 @@ def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, r
 def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     outcome = target.outcome or ""
     facts = Facts(reboot_rule=terms.reboot, state=target.state, step=target.step, outcome=outcome, reason=target.reason)
+    facts = replace(facts, patch=repair_result.of(tx, target.orders))
     if target.orders.failed_check:
         facts = replace(facts, awaits="check" if target.orders.rollback else "rollback")
     verdict = patch_verdict.judge_target(tx, target.team_id, target.orders.to_stored(), facts)

@@ -1,7 +1,7 @@
-"""The step ``probe`` of a target: which checks its node can make, and whether it may be rolled back.
+"""The step ``probe`` of a target: which checks its node can make, and the results of its orders.
 
-The step has up to three orders: the health check after the reboot or the bake time, the rollback of a guest that was
-found broken, and the health check after that rollback.
+The step begins with the health check after the reboot or the bake time. For a guest that is found broken, the orders
+of ``repair`` follow: the downgrade, the rollback, and the health check after that rollback.
 """
 
 from dataclasses import replace
@@ -18,18 +18,16 @@ from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.logic import way_back
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 from nanny_ops.protocol.text.clock import EPOCH
 
 #: Services need time to start: a probe that fails this soon after a reboot is repeated afterwards.
 STARTUP = timedelta(minutes=2)
-#: A rollback would discard too much if its patch is older than this, as from an earlier window.
+#: A patch that is older than this, as from an earlier window, is undone only by an admin.
 SAME_NIGHT = timedelta(hours=12)
-#: How long after its last order a guest that may be broken is still checked and rolled back. A person may have
+#: How long after its last order a guest that may be broken is still checked and repaired. A person may have
 #: repaired it by then.
 URGENT_FOR = timedelta(hours=2)
 
@@ -88,38 +86,10 @@ def was_unseen(run: Run, target: Target) -> bool:
     return report_of(run, target.orders.patch).end in unfinished
 
 
-def may_roll_back(run: Run, target: Target) -> bool:
-    """Return whether the rollout rolls a guest back if it finds it broken.
-
-    A guest that has passed its checks is never rolled back, as after the bake time: it has served since.
-    """
-    if target.search is not None and target.search.rollbacks:
-        return False
-    if run.ring.baked or Way.ROLLBACK not in way_back.after(run.request.policy, report_of(run, target.orders.patch)):
-        return False
-    broke_clients = report_of(run, target.orders.patch).end == StepEnd.BROKE_CLIENTS
-    if not (target.orders.reboot or was_unseen(run, target) or broke_clients):
-        return False
-    return ended_at(run, target.orders.patch) > run.now - SAME_NIGHT
-
-
-def is_rollback_due(target: Target) -> bool:
-    """Return whether the next order of a target is its rollback."""
-    return target.step == "probe" and bool(target.orders.failed_check) and not target.orders.rollback
-
-
-def is_urgent(run: Run, target: Target) -> bool:
-    """Return whether a guest may be broken right now, so that neither a halt nor the window's end stops its next order.
-
-    That is the check after its reboot, its rollback, and the check after that.
-    """
-    orders = target.orders
-    if target.step != "probe":
-        return False
-    if not orders.failed_check and not may_roll_back(run, target):
-        return False
-    evidence = orders.rollback or orders.failed_check or orders.reboot or orders.patch
-    return ended_at(run, evidence) > run.now - URGENT_FOR
+def is_late(run: Run, target: Target) -> bool:
+    """Return whether a target had passed all its steps before a check found it broken, so that no patch follows."""
+    check = order_store.find(run.tx, target.orders.failed_check or target.orders.undone_check)
+    return run.ring.baked or (check is not None and check.kind == "patch" and check.request_as(PatchSpec).is_recheck)
 
 
 def snapshot_of(run: Run, target: Target) -> str:
@@ -135,4 +105,4 @@ def ended_at(run: Run, order_id: str) -> datetime:
 
 def report_of(run: Run, order_id: str) -> PatchReport:
     """Return the report of a patch or a check; an empty one if it has none."""
-    return restored(patch_store.report_of(run.tx, order_id) or {})
+    return restored((order_id and patch_store.report_of(run.tx, order_id)) or {})

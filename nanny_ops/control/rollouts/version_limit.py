@@ -17,21 +17,23 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import offered_store, package_store, patch_store
+from nanny_ops.control.patching.store import offered_store, package_store
 from nanny_ops.control.patching.store.package_store import Package
 from nanny_ops.control.rollouts import after_failure, image_limit, updater_limit
 from nanny_ops.control.rollouts import tested as rollout_tested
+from nanny_ops.control.rollouts.repair import result as repair_result
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.tested_store import Proof
 from nanny_ops.control.rollouts.tested import Offer, Tested
 from nanny_ops.control.scripts import scripts
+from nanny_ops.protocol.downgrade import LEFT
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
 from nanny_ops.protocol.patch_order import VersionLimit
-from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT, restored
+from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT
 
 #: Reasons to leave an update that hold for all targets of a rollout. With any other, the old version proves nothing.
 LEFT_BY_ALL = frozenset({"not_security", "security_unknown", "not_selected", *LEFT_BY_LIMIT})
@@ -129,20 +131,20 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
     """Keep what a canary has after its patch, or a later target that has installed what no canary had."""
     if run.request.versions != "tested" or child.request_as(PatchSpec).mode != "apply":
         return
-    report, found = patch_store.report_of(run.tx, child.id) or {}, _installed(run, target)
-    images = image_limit.proved(restored(report)) or None
-    if found is None or not report.get("installed") or (target.ring and not report.get("untested")):
+    report, found = repair_result.report_of(run.tx, target.orders), _installed(run, target)
+    images = image_limit.proved(report) or None
+    if found is None or not report.installed or (target.ring and not report.untested):
         if images:
             tested_store.put(
                 run.tx, target, Proof("", "", [], [], images, child.created_at, {}, [], is_canary=not target.ring)
             )
         return
-    left = [replace(item, name=bare_name(item.name)) for item in restored(report).left if item.version]
+    left = [replace(item, name=bare_name(item.name)) for item in report.left if item.version]
     held = {item.name for item in left if item.why not in LEFT_BY_ALL}
     if not target.ring:
         # One of these is faulty, and a hold may not keep it from the others. So the old versions count as tested.
-        held -= _undone(run, target)
-    changes, limit = patch_store.changes_of(run.tx, child.id), child.request_as(PatchSpec).limit or VersionLimit()
+        held -= _undone(run, target) | {item.name for item in left if item.why == LEFT}
+    changes, limit = repair_result.changes(run.tx, target.orders), child.request_as(PatchSpec).limit or VersionLimit()
     own = {item.name for item in left if item.why == "pinned"} | (set(limit.untested) - held)
     proof = Proof(
         platform=rollout_tested.platform_of(found),

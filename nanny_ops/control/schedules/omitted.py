@@ -32,7 +32,6 @@ _WORDS = {
     "restart_services": "restarts of services",
     "save_packages": "saved packages",
     "undo_losses": "the rollback after a failed service",
-    "auto_downgrade": "the downgrade of a faulty update",
     "rings": "a canary",
     "versions": "tested versions",
     "after_failure": "continuing after a failure",

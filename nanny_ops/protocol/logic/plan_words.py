@@ -2,14 +2,14 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import islice
 
-from nanny_ops.protocol import kept_by
+from nanny_ops.protocol import kept_by, kept_state
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
-from nanny_ops.protocol.logic import way_back
-from nanny_ops.protocol.logic.remedy import NO_PROTECTION, lacks_protection
-from nanny_ops.protocol.logic.way_back import Way
+from nanny_ops.protocol.logic import remedy
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION, Facts, Remedy, lacks_protection
 from nanny_ops.protocol.patch_order import ANY_COUNT
 from nanny_ops.protocol.rollout import (
     IMAGES,
@@ -352,14 +352,20 @@ def _ways_back(terms: RolloutTerms, targets: Sequence[PlannedTarget], *, has_sna
     policy = terms.policy
     only_services = not policy.hooks and all(probe.kind == "services" for probe in policy.probes)
     failure = "a service or port that ran before the patch is gone" if only_services else "a health check fails"
-    ways = way_back.of(policy, has_snapshot=has_snapshots)
-    result = "a guest with a snapshot is rolled back" if Way.ROLLBACK in ways else "the patch fails"
+    has_guests = any(not one.target.startswith("host") for one in targets)
+    facts = Facts(is_allowed=policy.rollback == "auto" and has_guests, has_snapshot=has_snapshots)
+    first = remedy.choose(replace(facts, suspects=int(policy.saves_packages))).remedy
     servers = [one.name for one in targets if one.served_storages and one.protection == "snapshot"]
-    but = f", except {join(servers)}" if servers and Way.ROLLBACK in ways else ""
-    yield f"If {failure} afterwards, {result}{but}."
-    lacking = [one for one in targets if one.protection != "snapshot" and not one.target.startswith("host")]
-    if Way.DOWNGRADE in ways and policy.saves_packages and lacking:
-        yield "In a guest without a snapshot, the suspected update is downgraded if its previous version was saved."
+    rollback = f"a guest with a snapshot is rolled back{f', except {join(servers)}' if servers else ''}"
+    if first is Remedy.ALERT:
+        yield f"If {failure} afterwards, the patch fails."
+    elif first is Remedy.ROLL_BACK:
+        yield f"If {failure} afterwards, {rollback}."
+    else:
+        yield f"If {failure} afterwards, the updates are downgraded, and the harmless ones are installed again."
+    if remedy.why_no_rollback(facts) is None:
+        last_resort = "" if first is Remedy.ROLL_BACK else f"If a downgrade is unsafe or does not help, {rollback}. "
+        yield f"{last_resort}The state that a rollback discards is kept for {counted(kept_state.DAYS, 'day')}."
 
 
 def _watch(terms: RolloutTerms) -> Iterator[str]:
@@ -369,7 +375,7 @@ def _watch(terms: RolloutTerms) -> Iterator[str]:
     yield f"The health check waits for services to start and to stay up{again}."
     if terms.recheck_minutes:
         later = counted(terms.recheck_minutes, "minute")
-        yield f"The health check is repeated {later} after the last patch; a failure then is only reported."
+        yield f"The health check is repeated {later} after the last patch."
 
 
 def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -400,10 +406,7 @@ def _after_failure(plan: RolloutPlan) -> Iterator[str]:
     yield from _doubts(_targets(plan))
     yield from _held_back(_targets(plan))
     if plan.request.continues:
-        yield (
-            "After a failure, the same run looks for the faulty update and installs the others. It rolls a guest back "
-            "only as the last resort, and at most once."
-        )
+        yield "After a failure, the run continues without the suspected updates. No guest is rolled back twice."
 
 
 def _by_reason(label: str, reasons: Iterable[tuple[str, str]]) -> Iterator[str]:

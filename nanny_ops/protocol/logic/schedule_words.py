@@ -193,7 +193,7 @@ def _safety(schedule: ScheduleRequest) -> dict[str, str]:
         "protection": protection,
         "snapshots kept": _kept(policy),
         "health check": "; ".join(map(_probe, policy.probes)) or "none",
-        "rollback": {"auto": "automatic, with a snapshot"}.get(policy.rollback, policy.rollback),
+        "rollback": {"auto": "automatic, if a downgrade cannot repair the guest"}.get(policy.rollback, policy.rollback),
         "restarts": restarts,
         "reboot": _REBOOTS[schedule.reboot],
         "hooks": "; ".join(f"{hook.stage} {hook.script_id} ({hook.on_failure})" for hook in policy.hooks),

@@ -131,7 +131,8 @@ def after_rollback(tx: Tx, rollback: StoredOrder, snapshot_at: datetime, now: da
 
 def after_downgrade(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
     """Hold at once what a patch has downgraded on order. Its parent tells that, so it is no news to a later check."""
-    if report is None or report.rolled_back or not (report.downgraded and patch_downgrade.is_downgrade(order)):
+    is_ordered = patch_downgrade.is_downgrade(order) or patch_downgrade.is_undo(order)
+    if report is None or report.rolled_back or not (report.downgraded and is_ordered):
         return
     changes = [
         PackageChange(name=one.name, version=one.version, old_version=one.old_version, security=one.security)

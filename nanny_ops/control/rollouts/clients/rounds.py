@@ -1,4 +1,4 @@
-"""Check the clients of a server before its patch, and after its patch, its reboot and its rollback.
+"""Check the clients of a server before its patch, and after its patch, its reboot and its remedies.
 
 A round is one dry run for each client. The server stays ``running`` during a round, so the gate keeps related guests
 waiting, and its own order is followed up only afterwards. A round waits for nothing but its orders, which expire.
@@ -23,6 +23,7 @@ from nanny_ops.control.patching.spec import ClientRound, PatchSpec
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import transition, verification
 from nanny_ops.control.rollouts.clients import blame
+from nanny_ops.control.rollouts.repair import choice
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import client_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -99,21 +100,28 @@ def _has_interrupted(run: Run, target: Target, order: StoredOrder) -> bool:
     if report.watch is None or step_end.follows(end) is step_end.Next.CHECK:
         return False
     if step_end.is_broken(end) or (target.step == "probe" and report.watch.result == "broken"):
-        return _serves_in_part(run, target, report)
+        return _serves_in_part(run, target, order, report)
     if target.step == "probe":
         return not run.ring.baked
     return order.spec.mode == "apply" and not step_end.changed_nothing(end)
 
 
-def _serves_in_part(run: Run, target: Target, report: PatchReport) -> bool:
+def _serves_in_part(run: Run, target: Target, order: StoredOrder, report: PatchReport) -> bool:
     """Return whether a broken server stays as it is now, with its services and its network.
 
     Its clients would otherwise stay away for the sake of a function that they may not use.
     """
-    if run.ring.baked or (verification.may_roll_back(run, target) and not target.orders.rollback):
+    if run.ring.baked or _gets_remedy(run, target, order):
         return False
     kinds = {change.kind for change in report.service_changes or () if change.lost}
     return bool(kinds) and kinds.isdisjoint({"service", "cluster", "address", "route"})
+
+
+def _gets_remedy(run: Run, target: Target, order: StoredOrder) -> bool:
+    if target.step == "patch" and verification.report_of(run, order.id).remedies is not None:  # its job has tried all
+        return False
+    is_undo = order.request_as(PatchSpec).undo is not None
+    return choice.is_possible(run, replace(target, orders=replace(target.orders, undo=order.id)) if is_undo else target)
 
 
 def _begin_after(run: Run, target: Target, last: ClientRound) -> bool:

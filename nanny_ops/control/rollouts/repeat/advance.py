@@ -29,7 +29,7 @@ def after_round(run: Run, target: Target) -> Target:
     """Return a target whose steps have just ended: unchanged without tries, ready for the next one, or at their end."""
     record = progress.record_of(target)
     patch = order_store.find(run.tx, target.orders.patch) if run.request.continues else None
-    if patch is None or record.try_of(patch.id) or run.ring.baked:
+    if patch is None or record.try_of(patch.id) or verification.is_late(run, target):
         return target
     verdict = rollout_verdict.of(target)
     result = _result(run, target, verdict)
@@ -69,8 +69,9 @@ def close(run: Run, target: Target, stop: str, detail: str) -> Target:
 
 def after_end(run: Run, target: Target) -> None:
     """Do what follows the end of a target, once that is written."""
-    others.account(run, target)
-    if not target.orders.rounds or run.ring.baked or rollout_verdict.of(target).level in DOWN:
+    if target.ring == run.progress.ring:
+        others.account(run, target)
+    if not target.orders.rounds or verification.is_late(run, target) or rollout_verdict.of(target).level in DOWN:
         return
     snapshots.after_tries(run, target)
     if (target.state == "succeeded" or target.is_incomplete) and (

@@ -15,8 +15,6 @@ from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
-from nanny_ops.protocol import downgrade
-from nanny_ops.protocol.package_name import is_for_package_manager
 
 
 class Rest(NamedTuple):
@@ -36,7 +34,7 @@ def of(run: Run, target: Target) -> Rest:
     free = set(versions).difference(after_failure.suspects_of(run).on(target.place, versions))
     # A new package comes only with the update that needs it.
     names = {name for name, _ in free} - {one.name for one in changes if one.action == "install"}
-    reversible = _reversible(run, orders, {name for name, _ in versions})
+    reversible = _reversible(run, orders)
     ranking = failure_history.rank(run.tx, patch, changes, [orders.failed_check] if orders.failed_check else [])
     now = (names & reversible) - _suspected(ranking, reversible)
     return Rest(now, names - now)
@@ -50,7 +48,9 @@ def _suspected(ranking: Ranking, reversible: set[str]) -> set[str]:
     return (names - reversible) or names
 
 
-def _reversible(run: Run, orders: TargetOrders, names: set[str]) -> set[str]:
-    if not run.request.policy.save_packages or verification.report_of(run, orders.patch).why_no_rollback():
+def _reversible(run: Run, orders: TargetOrders) -> set[str]:
+    """Return the updates that the node could have downgraded; none for a guest that did not boot, as it may again."""
+    if orders.reboot and orders.failed_check == orders.reboot:
         return set()
-    return {name for name in names if is_for_package_manager(name) and not downgrade.refusal_by_name(name)}
+    remedies = verification.report_of(run, orders.undo or orders.patch).remedies
+    return set(remedies.reversible) if remedies else set()

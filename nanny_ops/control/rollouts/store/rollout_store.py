@@ -154,6 +154,9 @@ _SAVE_TARGET = update(rollout_targets).where(_IN_ROLLOUT, rollout_targets.c.posi
 _IN_STATE = TARGETS.where(
     _IN_ROLLOUT, rollout_targets.c.ring == bindparam("ring"), rollout_targets.c.state == bindparam("state")
 ).order_by(rollout_targets.c.position)
+_IN_OPEN_STATE = TARGETS.where(
+    _IN_ROLLOUT, rollout_targets.c.ring <= bindparam("ring"), rollout_targets.c.state == bindparam("state")
+).order_by(rollout_targets.c.position)
 _POSITIONS = select(rollout_targets.c.position).where(_IN_ROLLOUT)
 _SUCCEEDED = _POSITIONS.where(rollout_targets.c.state == "succeeded")
 _AWAITING_VERDICT = _POSITIONS.where(rollout_targets.c.state == "pending", rollout_targets.c.step != "patch")
@@ -289,9 +292,13 @@ def plan_of(tx: Tx, target: Target) -> dict[str, Any]:
 
 
 def in_state(tx: Tx, progress: Progress, state: TargetState) -> list[Target]:
-    """Return the targets of the current ring that have a state, in order."""
+    """Return the targets of the current ring that have a state, in order.
+
+    The open ones include those of earlier rings, which are repaired after their recheck.
+    """
     values = {"rollout": progress.operation_id, "ring": progress.ring, "state": state}
-    return list(map(to_target, tx.connection.execute(_IN_STATE, values).all()))
+    query = _IN_OPEN_STATE if state in {"pending", "running"} else _IN_STATE
+    return list(map(to_target, tx.connection.execute(query, values).all()))
 
 
 def succeeded(tx: Tx, rollout_id: str) -> set[int]:
@@ -353,7 +360,7 @@ def in_recheck(tx: Tx, rollout_id: str) -> list[Target]:
 
 
 def count_found_broken(tx: Tx, rollout_id: str) -> int:
-    """Return the number of targets that were found broken, and whose rollback or its check has not ended."""
+    """Return the number of targets that were found broken, and whose repair has not ended."""
     columns = rollout_targets.c
     is_broken = columns.orders["failed_check"].as_string().is_not(None)
     query = select(func.count()).where(_IN_ROLLOUT, columns.state.in_(("pending", "running")), is_broken)

@@ -25,10 +25,15 @@ class TargetOrders:
     check: str = ""
     patch: str = ""
     reboot: str = ""
-    #: The health check after the reboot or the bake time. While a rollback or the check after it runs, that order.
+    #: The health check after the reboot or the bake time. While a remedy or the check after it runs, that order.
     probe: str = ""
     #: The order that showed the guest broken: a health check, a reboot that it did not survive, or the patch itself.
     failed_check: str = ""
+    #: The same, once downgrades have repaired the guest or have been its last remedy.
+    undone_check: str = ""
+    #: The last task that has downgraded the patch's updates for that, and the search for the faulty one among them.
+    undo: str = ""
+    bisection: str = ""
     #: The order that has rolled it back, and the health check after that.
     rollback: str = ""
     rollback_check: str = ""
@@ -64,9 +69,15 @@ class TargetOrders:
         return next((ended for ended in self.rounds if order_id in ended.ids()), self)
 
     def leads_to_rollback(self, order_id: str) -> bool:
-        """Return whether an order has found the guest broken, and another order rolls the guest back for that."""
+        """Return whether an order has found the guest broken, and a downgrade or the rollback follows for that."""
         own = self.round_of(order_id)
-        return own.failed_check == order_id and own.rollback != order_id
+        if order_id == own.undo:
+            return bool(own.failed_check)
+        return order_id in {own.failed_check, own.undone_check} and own.rollback != order_id
+
+    def found_broken(self, order_id: str) -> "TargetOrders":
+        """Return the orders after an order has found the guest broken; the remedies then begin anew."""
+        return replace(self, failed_check=order_id, undo="")
 
     def of_step(self, step: TargetStep) -> str:
         """Return the last order of a step."""

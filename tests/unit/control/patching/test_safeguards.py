@@ -24,7 +24,7 @@ POLICY: dict[str, list[Any]] = {
     "backup_storage": ["", "pbs"],
     "probes": [[], [TCP], [{"kind": "services"}]],
     "rollback": ["auto", "never"],
-    **{name: [False, True] for name in ("restart_services", "save_packages", "undo_losses", "auto_downgrade")},
+    **{name: [False, True] for name in ("restart_services", "save_packages", "undo_losses")},
 }
 TERMS: dict[str, list[Any]] = {
     "reboot": ["never", "if-required", "always"],

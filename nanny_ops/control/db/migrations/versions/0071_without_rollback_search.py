@@ -1,4 +1,4 @@
-"""Schedules and rollouts lose ``max_rollbacks``, and the searches by rollbacks or on clones end.
+"""Schedules and rollouts lose ``max_rollbacks`` and ``auto_downgrade``, and the searches by rollbacks or on clones end.
 
 A target whose present task patches a clone treats that task as the dry run before its next patch.
 """
@@ -36,14 +36,21 @@ STOPS = {
 
 def upgrade() -> None:
     execute = op.get_bind().execute
-    for table, chosen in ((SCHEDULES, sa.true()), (OPERATIONS, OPERATIONS.c.kind == "rollout")):
+    with_terms = OPERATIONS.c.kind.in_(("rollout", "maintenance"))
+    for table, chosen in ((SCHEDULES, sa.true()), (OPERATIONS, with_terms)):
         for key, request in execute(sa.select(table.c.id, table.c.request).where(chosen)).all():
-            if isinstance(request, dict) and request.pop("max_rollbacks", None) is not None:
+            if isinstance(request, dict) and _drop_options(request):
                 execute(sa.update(table).where(table.c.id == key).values(request=request))
     has_rounds = sa.cast(TARGETS.c.orders, sa.Text).contains('"first_patch"', autoescape=True)
     for key, position, state, orders, verdict in execute(sa.select(TARGETS).where(has_rounds)).all():
         if values := _changes(state, orders, verdict):
             execute(sa.update(TARGETS).filter_by(operation_id=key, position=position).values(values))
+
+
+def _drop_options(request: dict[str, Any]) -> bool:
+    """Remove the options from a request, and return whether it had any."""
+    dropped = (request.pop("max_rollbacks", None), (request.get("policy") or {}).pop("auto_downgrade", None))
+    return dropped != (None, None)
 
 
 def _changes(state: str, orders: dict[str, str], verdict: dict[str, Any] | None) -> dict[str, Any]:

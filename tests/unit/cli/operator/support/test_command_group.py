@@ -71,7 +71,6 @@ def test_arguments_that_do_not_fit_are_in_the_whole_help() -> None:
 
 def test_the_help_of_a_schedule_has_its_careful_defaults() -> None:
     run = safeguards.defaults(installs=True).run
-    by_hand = safeguards.defaults(installs=True, by_hand=True).run
     shown = " ".join(CliRunner().invoke(operator.app, ["schedule", "add", "--help-all"]).output.split())
     assert f"after a failure ({run.after_failure} by default)" in shown
 

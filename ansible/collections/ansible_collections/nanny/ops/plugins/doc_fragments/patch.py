@@ -114,7 +114,7 @@ options:
     type: bool
     version_added: 0.5.0
   undo_losses:
-    description: Also roll back if a service still runs but no longer works, for example if a web page is missing. The
+    description: Also undo the updates if a service still runs but no longer works, for example if a web page is missing. The
       service is restarted first. Enabled by default for a guest.
     type: bool
     version_added: 0.6.0
@@ -122,12 +122,6 @@ options:
     description:
       - Save the previous version of each updated package for 14 days, so that the update can be downgraded.
       - Enabled by default. Requires the probe V(services).
-    type: bool
-    version_added: 0.7.0
-  auto_downgrade:
-    description:
-      - If the patch breaks a guest that cannot be rolled back, downgrade the update that is the likely cause.
-      - Enabled by default for a guest.
     type: bool
     version_added: 0.7.0
   replace_packages:

@@ -55,7 +55,6 @@ TERMS = {
     "keep_backups": {"type": "bool"},
     "undo_losses": {"type": "bool"},
     "save_packages": {"type": "bool"},
-    "auto_downgrade": {"type": "bool"},
     "replace_packages": {"type": "bool"},
     "rollback": {"type": "str", "choices": ["auto", "never"]},
     "snapshot_keep": {"type": "int"},
