@@ -9,6 +9,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.downgrades import automatic
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
@@ -22,6 +23,8 @@ from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
+from nanny_ops.protocol.logic import remedy
+from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, ResultMetadata
@@ -43,6 +46,7 @@ from nanny_ops.protocol.patch_report import (
 from nanny_ops.protocol.pins import as_output
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.rehearsal import Rehearsal
+from nanny_ops.protocol.remedies import Remedies
 from nanny_ops.protocol.report import WorkReport, as_text
 from nanny_ops.protocol.rollback import RollbackRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -70,8 +74,16 @@ class Guest:
     restarts: list[list[str]] = field(default_factory=list)
     #: Without snapshots it gets a backup, and stays broken.
     has_snapshots: bool = True
-    #: Whether its job can then downgrade the bad version, if the order allows that.
+    #: Whether the predecessors of its bad versions are saved, so that a downgrade repairs it; those of others are.
     has_saved_packages: bool = False
+    #: Further packages that cannot be downgraded.
+    irreversible: set[str] = field(default_factory=set)
+    #: When a bad version shows: in its ``patch``, after its ``reboot``, or in the ``recheck``.
+    fails_at: str = "patch"
+    #: Its node's record of the installed and the downgraded updates, and its versions at each snapshot.
+    recent: dict[str, RecentUpdate] = field(default_factory=dict)
+    restorable: dict[str, RecentUpdate] = field(default_factory=dict)
+    snapshots: dict[str, dict[str, int]] = field(default_factory=dict)
     is_healthy: bool = True
     #: What a bad version costs it, and whether its node still has the state from before that patch.
     loses: ServiceChange = FAILED
@@ -99,6 +111,11 @@ class Guest:
     takes_holds: bool = True
     #: The packages that somebody else has pinned in its apt.
     pinned: set[str] = field(default_factory=set)
+
+    @property
+    def bad(self) -> list[str]:
+        """Return the packages whose installed versions break it."""
+        return sorted(name for name, _ in self.broken_by & set(self.has.items()))
 
 
 class PackagedFleet(ScheduledFleet):
@@ -191,6 +208,8 @@ class PackagedFleet(ScheduledFleet):
     def finish(self, tx: Tx, job: Job) -> None:
         agent = HostAgent(job.order.agent_id, TEAM, job.order.agent_id)
         if agent.id in self.silent or job.kind == "reboot":
+            if job.kind == "reboot" and (guest := self.guests.get(job.machine.name)) and guest.fails_at == "reboot":
+                guest.is_healthy = not guest.bad
             super().finish(tx, job)
         elif job.order.kind in ("rollback", "unpin"):
             guest = self.guests[job.machine.name]
@@ -200,6 +219,13 @@ class PackagedFleet(ScheduledFleet):
                 guest.holds = dict.fromkeys(begun.request["holds"], True) if guest.takes_holds else {}
             elif job.order.parent_id is None:
                 guest.pins = sorted(f"{name}={number}" for name, number in guest.has.items() if number > 1)
+            elif guest.fails_at != "patch":
+                guest.rollbacks.append(dict(guest.has))
+                guest.has, guest.is_healthy, guest.recent = (
+                    dict(guest.snapshots[job.order.request["snapshot"]]),
+                    True,
+                    {},
+                )
             done = OrderResult(outcome="ok", output=as_output(guest.pins, guest.holds), claim="c")
             order_service.end(tx, agent, job.order.id, done, self.now)
         elif job.kind == "prune":
@@ -212,10 +238,19 @@ class PackagedFleet(ScheduledFleet):
                 tx, agent, job.order.id, PruneResult(outcome="ok", removals=removals, claim="c"), self.now
             )
         else:
-            result.ingest(tx, agent, job.order.id, self._result(job), job.order.id, self.now)
+            stored = result.ingest(tx, agent, job.order.id, self._result(job), job.order.id, self.now)
+            automatic.after_repair(tx, stored.order, self.now)
 
     def _result(self, job: Job) -> ResultMetadata:
         guest, spec = self.guests[job.machine.name], job.order.request_as(PatchSpec)
+        if spec.undo is not None or (spec.downgrade is not None and spec.downgrade.is_search_step):
+            return self._change_back(job, guest, spec)
+        if (
+            spec.verifies
+            and guest.fails_at == "recheck"
+            and (spec.is_recheck or guest.restorable or not guest.is_healthy)
+        ):
+            guest.is_healthy = not guest.bad
         due = {name: self.newest[name] for name, version in guest.has.items() if version < self.newest[name]}
         why = {name: _why_left(spec, name, version) for name, version in due.items()}
         why |= dict.fromkeys(guest.pinned, "pinned")
@@ -250,14 +285,30 @@ class PackagedFleet(ScheduledFleet):
                 guest.rollbacks.pop()
                 broken = replace(tried, result="broken", reason=f"{SERVICE} has failed.", lost=[SERVICE])
                 outcome, changes, found = "rehearsal_failed", [], PatchReport(rehearsal=broken, suspects=found.suspects)
-        rows = [
-            InstalledPackage(name, str(number), "all", guest.sources.get(name, "")).to_row()
-            for name, number in guest.has.items()
-        ]
-        found = replace(found, installed=InstalledReport(digest="d", count=len(rows), rows=rows, architecture="amd64"))
+        found = _with_packages(guest, found)
         success = outcome in {"ok", "nothing_to_do"}
         done = ResultMetadata(operation_id=job.order.id, success=success, outcome=outcome, claim="c")
         return replace(done, package_list=changes, report=_with_pins(guest, spec, new, found))
+
+    def _change_back(self, job: Job, guest: Guest, spec: PatchSpec) -> ResultMetadata:
+        """Return the result of a step of a search, or of the task that repairs a guest after an earlier patch."""
+        outcome, found = "ok", PatchReport(system=System(id="debian", version="13"), reboot_required=False)
+        if (step := spec.downgrade) is not None:
+            for source in step.restore:
+                guest.recent[source] = guest.restorable.pop(source)
+                guest.has |= {one.name: int(one.version) for one in guest.recent[source].packages}
+            found = replace(found, downgraded=_downgrade(guest, step.packages))
+            guest.is_healthy = not guest.bad
+        elif spec.undo is not None and (spec.undo.for_clients or not guest.is_healthy):
+            broken = found if spec.undo.for_clients else _broken(guest, guest.has, found)
+            found = _repair(guest, spec, spec.undo.patch_id, broken)
+            outcome = "ok" if found.downgraded else "unhealthy"
+            guest.is_healthy |= bool(found.downgraded)
+        else:
+            outcome, found = "nothing_to_do", replace(found, end=StepEnd.DONE, watch=Watch(result="healthy"))
+        done = ResultMetadata(operation_id=job.order.id, success=outcome != "unhealthy", outcome=outcome, claim="c")
+        held = {one.name: int(one.version) for update in guest.restorable.values() for one in update.packages}
+        return replace(done, report=_with_pins(guest, spec, held, _with_packages(guest, found)))
 
     def _update(self, guest: Guest, name: str) -> dict[str, Any]:
         versions = {"old_version": str(guest.has[name]), "version": str(self.newest[name])}
@@ -267,9 +318,12 @@ class PackagedFleet(ScheduledFleet):
         self, job: Job, guest: Guest, new: dict[str, int], outcome: str, found: PatchReport
     ) -> tuple[str, PatchReport]:
         name, bad = f"nanny-{len(self.jobs)}-{job.machine.vmid}", sorted(guest.broken_by & set(new.items()))
+        spec, before, recent = job.order.request_as(PatchSpec), dict(guest.has), dict(guest.recent)
         guest.kept.add(name)
-        guest.restarts.append(job.order.request_as(PatchSpec).restart_also)
-        if guest.restarted_by and guest.restarted_by not in new and SERVICE not in guest.restarts[-1]:
+        guest.snapshots[name] = before
+        guest.restarts.append(spec.restart_also)
+        is_restarted = not guest.restarted_by or guest.restarted_by in new or SERVICE in guest.restarts[-1]
+        if guest.fails_at != "patch" or not is_restarted:
             bad = []
         kind = "snapshot" if guest.has_snapshots else "backup"
         found = replace(
@@ -278,36 +332,109 @@ class PackagedFleet(ScheduledFleet):
             probes=[ProbeResult(name="services", healthy=not bad)],
             intake=guest.intake,
             reboot_required="libc6" in new and not bad,
+            watch=None if guest.fails_at == "patch" else Watch(result="healthy"),
         )
-        if bad:
-            watch = Watch(result="broken", reason=f"{guest.loses.text}.")
-            found = replace(
-                found, watch=watch, service_changes=[guest.loses], suspects=_suspects(guest, new, bad[0][0])
-            )
-        if bad and guest.has_snapshots:
-            guest.rollbacks.append(new)
-            watch = Watch(result="broken", reason=f"{SERVICE} has failed.", lost=found.losses())
-            found = replace(found, watch=watch, service_changes=[])  # these compare the restored guest
-            return "rolled_back", replace(found, rolled_back=True, discarded_seconds=guest.discards)
-        if bad and guest.has_saved_packages and job.order.request_as(PatchSpec).auto_downgrade:
-            guest.has |= {name: version for name, version in new.items() if name != bad[0][0]}
-            return outcome, _downgraded(found, self._update(guest, bad[0][0]))
+        self._record_updates(job, guest, new)
         guest.has |= new
-        guest.is_healthy &= not bad
-        return "unhealthy" if bad else outcome, found
+        if not bad:
+            return outcome, found
+        found = _repair(guest, spec, job.order.id, _broken(guest, new, found))
+        if found.downgraded:
+            return outcome, found
+        if found.remedies.last == Remedy.ROLL_BACK:
+            guest.rollbacks.append(new)
+            guest.has, guest.recent = dict(before), recent
+            watch = Watch(result="broken", reason=f"{SERVICE} has failed.", lost=found.losses())
+            found = replace(found, end="", watch=watch, service_changes=[])  # these compare the restored guest
+            return "rolled_back", replace(found, rolled_back=True, discarded_seconds=guest.discards)
+        guest.is_healthy = False
+        return "unhealthy", found
+
+    def _record_updates(self, job: Job, guest: Guest, new: dict[str, int]) -> None:
+        for source in {guest.sources.get(name, name) for name in new}:
+            names = [name for name in new if guest.sources.get(name, name) == source]
+            packages = [ReplacedPackage(**self._update(guest, name), from_distribution=True) for name in names]
+            needs = [guest.needs[name] for name in names if guest.needs.get(name) in new]
+            origin = {"patch_id": job.order.id, "installed_at": stamp(job.end)}
+            guest.recent[source] = RecentUpdate(source=source, packages=packages, needs=needs, **origin)
+            guest.restorable.pop(source, None)
 
 
-def _downgraded(broken: PatchReport, update: dict[str, Any]) -> PatchReport:
+def _broken(guest: Guest, new: dict[str, int], found: PatchReport) -> PatchReport:
+    bad = [name for name in guest.bad if name in new]
+    return replace(
+        found,
+        watch=Watch(result="broken", reason=f"{guest.loses.text}."),
+        service_changes=[guest.loses],
+        suspects=_suspects(guest, new, bad[0]) if bad else [],
+    )
+
+
+def _repair(guest: Guest, spec: PatchSpec, patch_id: str, broken: PatchReport) -> PatchReport:
+    """Try the remedies as a job does, up to the rollback; downgrades that have not helped are reinstalled."""
+    updates = {source: one for source, one in sorted(guest.recent.items()) if one.patch_id == patch_id}
+    unsaved = guest.irreversible | (set() if guest.has_saved_packages else set(guest.bad or guest.has))
+    possible = [source for source, one in updates.items() if not any(map(one.has, unsaved))]
+    is_for_clients = spec.undo is not None and spec.undo.for_clients
+    named = spec.undo.suspects if is_for_clients else [one.name for one in broken.suspects]
+    suspects = [source for source in possible if any(map(updates[source].has, named))]
+    suspects += [source for source in possible if set(updates[source].needs or ()) & {*suspects}]
+    facts = remedy.Facts(
+        is_allowed=spec.rollback == "auto",
+        was_rolled_back=spec.was_rolled_back,
+        suspects=len(suspects),
+        others=len(possible) - len(suspects),
+        has_snapshot=guest.has_snapshots,
+    )
+    tried: list[Remedy] = []
+    sources: list[str] = []
+    while (chosen := remedy.choose(facts, tried)).remedy in {Remedy.DOWNGRADE_SUSPECTS, Remedy.DOWNGRADE_OTHERS}:
+        tried.append(chosen.remedy)
+        sources = list(dict.fromkeys([*suspects, *(possible if chosen.remedy is Remedy.DOWNGRADE_OTHERS else ())]))
+        bad = [name for name in guest.bad if any(one.has(name) for one in updates.values())]
+        is_gone = all(any(updates[source].has(name) for source in sources) for name in bad)
+        facts = replace(facts, works=is_for_clients or (bool(bad) and is_gone))
+    reversible = [one.name for source in possible for one in updates[source].packages]
+    remedies = Remedies(tried=list(tried), last=chosen.remedy, reason=chosen.reason, reversible=reversible)
+    if not facts.works:
+        return replace(broken, end=StepEnd.UNHEALTHY, remedies=remedies)
+    return _downgraded(replace(broken, remedies=remedies), _downgrade(guest, sources))
+
+
+def _downgrade(guest: Guest, sources: list[str]) -> list[RecentUpdate]:
+    for source in sources:
+        guest.restorable[source] = guest.recent.pop(source)
+        guest.has |= {one.name: int(one.old_version) for one in guest.restorable[source].packages}
+    return [guest.restorable[source] for source in sources]
+
+
+def _downgraded(broken: PatchReport, updates: list[RecentUpdate]) -> PatchReport:
+    packages = [one for update in updates for one in update.packages]
+    left = [
+        RemainingPackage(name=one.name, old_version=one.old_version, version=one.version, security=one.security)
+        for one in packages
+    ]
     return replace(
         broken,
         end=StepEnd.DOWNGRADED,
         watch=Watch(result="healthy", lost=broken.losses()),
         probes=[ProbeResult(name="services", healthy=True)],
         service_changes=[],
-        suspects=[Suspect(name=update["name"], version=update["version"], why="downgraded")],
-        left=[*broken.left, RemainingPackage(**update, why="downgraded")],
-        downgraded=[RecentUpdate(source=update["name"], packages=[ReplacedPackage(**update)])],
+        suspects=[Suspect(name=one.name, version=one.version, why="downgraded") for one in packages],
+        left=[*broken.left, *(replace(one, why="downgraded") for one in left)],
+        downgraded=updates,
     )
+
+
+def _with_packages(guest: Guest, found: PatchReport) -> PatchReport:
+    rows = [
+        InstalledPackage(name, str(number), "all", guest.sources.get(name, "")).to_row()
+        for name, number in guest.has.items()
+    ]
+    installed = InstalledReport(digest="d", count=len(rows), rows=rows, architecture="amd64")
+    if not guest.has_saved_packages:
+        return replace(found, installed=installed)
+    return replace(found, installed=replace(installed, manager="apt"), recent_updates=list(guest.recent.values()))
 
 
 def _with_pins(guest: Guest, spec: PatchSpec, new: dict[str, int], found: PatchReport) -> PatchReport:

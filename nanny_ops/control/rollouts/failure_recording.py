@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import automatic
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -30,7 +31,7 @@ def record(tx: Tx, terms: RolloutTerms, target: Target, verdict: TargetVerdict) 
     if done is not None and not (done.result == "passed" and is_harmed):
         return
     orders = target.orders
-    is_repaired = bool(orders.undone_check or orders.bisection)
+    is_repaired = bool(orders.undone_check) or automatic.search_of(tx, patch) is not None
     if is_harmed or not is_repaired:  # the repair and its bisection have recorded what they hold
         later_checks = [key for key in (orders.recheck, orders.probe) if key]
         own = verdict.without("downgraded") if is_repaired else verdict

@@ -72,7 +72,7 @@ def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, r
 def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     outcome = target.outcome or ""
     facts = Facts(reboot_rule=terms.reboot, state=target.state, step=target.step, outcome=outcome, reason=target.reason)
-    facts = replace(facts, patch=repair_result.of(tx, target.orders))
+    facts = repair_result.added_to(tx, target.orders, facts)
     if target.orders.failed_check:
         facts = replace(facts, awaits="check" if target.orders.rollback else "rollback")
     verdict = patch_verdict.judge_target(tx, target.team_id, target.orders.to_stored(), facts)

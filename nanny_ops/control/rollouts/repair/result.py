@@ -1,10 +1,5 @@
-"""What is left of a patch after the downgrades and the bisection that have followed it.
+"""What is left of a patch after the downgrades and the bisection that have followed it."""
 
-It is told as the report that the patch would have had if its own job had done all that, so that a verdict does not
-depend on when the failure was found.
-"""
-
-from collections.abc import Sequence
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
@@ -14,45 +9,54 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.downgrade import LEFT, RecentUpdate
-from nanny_ops.protocol.logic.judge import OrderFacts
+from nanny_ops.protocol.logic.judge import Facts
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, Suspect, Watch, restored
+from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, restored
 
 
-def of(tx: Tx, orders: TargetOrders) -> OrderFacts | None:
-    """Return the facts of a patch that an undo task has repaired, or a bisection has followed; else None."""
-    undo, search = _repairing(tx, orders), _search(tx, orders)
-    if (undo is None and search is None) or (patch := order_store.find(tx, orders.patch)) is None:
-        return None
-    facts = patch_verdict.facts_of(tx, patch)
-    report = facts.report if undo is None else _after_undo(facts.report, undo, _report(tx, orders.undone_check))
-    if search is not None:
-        report = _after_search(report, search)
-    if facts.outcome in {Outcome.UNHEALTHY, Outcome.NOTHING_TO_DO}:
-        facts = replace(facts, status=Status.COMPLETED, outcome=Outcome.OK, reason="")
-    return replace(facts, report=report, end=StepEnd.DOWNGRADED, package_count=len(changes(tx, orders)))
+def added_to(tx: Tx, orders: TargetOrders, facts: Facts) -> Facts:
+    """Return the facts for a verdict, in which a repaired patch tells the state after its repair."""
+    if not (orders.undo or orders.bisection) or (order := order_store.find(tx, orders.patch)) is None:
+        return facts
+    patch = patch_verdict.facts_of(tx, order)
+    facts = replace(facts, patch=replace(patch, report=report_of(tx, orders)))
+    if not _has_worked(tx, orders) or (task := order_store.find(tx, orders.undo)) is None:
+        return facts
+    if patch.outcome == Outcome.UNHEALTHY:  # its guest had moved before the job could repair it
+        patch = replace(patch, status=Status.COMPLETED, outcome=Outcome.OK, reason="")
+    undo = patch_verdict.facts_of(tx, task)
+    if undo.report.watch is not None and not undo.report.watch.lost:  # only the clients have seen the failure
+        watch = replace(undo.report.watch, lost=_report(tx, orders.undone_check).losses())
+        undo = replace(undo, report=replace(undo.report, watch=watch))
+    return replace(facts, patch=replace(patch, report=report_of(tx, orders)), undo=undo)
 
 
 def report_of(tx: Tx, orders: TargetOrders) -> PatchReport:
-    """Return the report of a target's patch, as its repair has left that."""
-    facts = of(tx, orders)
-    return facts.report if facts else _report(tx, orders.patch)
+    """Return the report of a target's patch, with the updates that are left and the reboot that is required now."""
+    report, search = _report(tx, orders.patch), _search(tx, orders)
+    if search is None and not _has_worked(tx, orders):
+        return report
+    left = [
+        RemainingPackage(
+            name=one.name, old_version=one.old_version, version=one.version, security=one.security, why=LEFT
+        )
+        for update in _still_downgraded(tx, orders)
+        for one in update.packages
+        if one.is_upgrade
+    ]
+    report = replace(report, left=[*(one for one in report.left if one.why != LEFT), *left])
+    return replace(report, reboot_required=True) if search and search.needs_reboot else report
 
 
 def changes(tx: Tx, orders: TargetOrders) -> list[PackageChange]:
     """Return the package changes of a target's patch that the guest still has."""
-    undo, search = _repairing(tx, orders), _search(tx, orders)
     found = list(patch_store.changes_of(tx, orders.patch))
-    if undo is None and search is None:
-        return found
-    undone = [*_report(tx, orders.patch).downgraded, *(undo.downgraded if undo else ())]
-    still = _still_downgraded(undone, search) if search else undone
-    known = {one.name for one in found}
+    known, still = {one.name for one in found}, _still_downgraded(tx, orders)
     found += [
         PackageChange(name=one.name, old_version=one.old_version, version=one.version, security=one.security)
-        for update in undone
+        for update in _report(tx, orders.patch).downgraded
         for one in update.packages
         if one.is_upgrade and one.name not in known
     ]
@@ -71,12 +75,12 @@ def _report(tx: Tx, order_id: str) -> PatchReport:
     return restored(patch_store.report_of(tx, order_id) or {})
 
 
-def _repairing(tx: Tx, orders: TargetOrders) -> PatchReport | None:
-    """Return the report of the undo task, if the guest has worked after its downgrades."""
+def _has_worked(tx: Tx, orders: TargetOrders) -> bool:
+    """Return whether the guest has worked after the downgrades of its undo task."""
     if not orders.undo or orders.failed_check:
-        return None
+        return False
     report = _report(tx, orders.undo)
-    return report if report.end == StepEnd.DOWNGRADED and not report.losses() else None
+    return report.end == StepEnd.DOWNGRADED and report.watch is not None and report.watch.result == "healthy"
 
 
 def _search(tx: Tx, orders: TargetOrders) -> Progress | None:
@@ -84,47 +88,10 @@ def _search(tx: Tx, orders: TargetOrders) -> Progress | None:
     return None if search is None or search.status in OPEN else search.result_as(Progress)
 
 
-def _after_undo(patch: PatchReport, undo: PatchReport, check: PatchReport) -> PatchReport:
-    watch = undo.watch or Watch(result="healthy")
-    return _with_downgraded(
-        replace(
-            patch,
-            end=StepEnd.DOWNGRADED,
-            watch=replace(watch, lost=watch.lost or check.losses()),
-            service_changes=undo.service_changes,
-            evidence=undo.evidence or check.evidence,
-            remedies=undo.remedies,
-            kept_states=[*patch.kept_states, *undo.kept_states],
-            suspects=undo.suspects,
-        ),
-        [*undo.downgraded, *patch.downgraded],
-    )
-
-
-def _after_search(report: PatchReport, search: Progress) -> PatchReport:
-    still = _still_downgraded(report.downgraded, search)
-    report = _with_downgraded(report, still)
-    return replace(report, reboot_required=True) if search.needs_reboot else report
-
-
-def _still_downgraded(undone: Sequence[RecentUpdate], search: Progress) -> list[RecentUpdate]:
-    tested = {one.source for one in search.search.candidates} if search.search else set()
-    return [*search.downgraded, *(one for one in undone if one.source not in tested)]
-
-
-def _with_downgraded(report: PatchReport, updates: Sequence[RecentUpdate]) -> PatchReport:
-    """Return a report in which exactly these updates are downgraded."""
-    updates = list({update.source: update for update in updates}.values())
-    upgrades = [one for update in updates for one in update.packages if one.is_upgrade]
-    left = [
-        RemainingPackage(
-            name=one.name, old_version=one.old_version, version=one.version, security=one.security, why=LEFT
-        )
-        for one in upgrades
-    ]
-    return replace(
-        report,
-        downgraded=updates,
-        left=[*(one for one in report.left if one.why != LEFT), *left],
-        suspects=[Suspect(name=one.name, version=one.version, why=LEFT) for one in upgrades],
-    )
+def _still_downgraded(tx: Tx, orders: TargetOrders) -> list[RecentUpdate]:
+    tasks = [orders.patch, orders.undo] if _has_worked(tx, orders) else [orders.patch]
+    updates = {one.source: one for key in tasks for one in _report(tx, key).downgraded}
+    if (search := _search(tx, orders)) is None or search.search is None:
+        return list(updates.values())
+    reinstalled = {one.source for one in search.search.candidates} - {one.source for one in search.downgraded}
+    return [one for source, one in updates.items() if source not in reinstalled]

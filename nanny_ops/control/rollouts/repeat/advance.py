@@ -12,6 +12,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.rollouts import target_end, verification, version_limit
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.repair import result as repair_result
 from nanny_ops.control.rollouts.repeat import others, progress, snapshots
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -145,6 +146,8 @@ def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> 
     is_kept = result in {"passed", "repaired"}
     refused = {one.name for one in verification.report_of(run, patch.id).failed_packages() if is_kept}
     changes = failure_history.tried(run.tx, patch) if patch.spec.mode == "apply" else []
+    if is_kept and (target.orders.undo or target.orders.bisection):
+        changes = repair_result.changes(run.tx, target.orders)
     ended_at = max(verification.ended_at(run, key) for key in replace(target.orders, rounds=()).ids())
     verdict = rollout_verdict.of(target)
     return Try(
@@ -156,6 +159,8 @@ def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> 
         seconds=age_seconds(patch.started_at or ended_at, ended_at),
         discarded_seconds=verdict.discarded_seconds,
         discarded_from=verdict.discarded_from,
+        repair=verdict.repair,
+        kept_states=verdict.kept_states,
     )
 
 

@@ -77,7 +77,7 @@ class TargetOrders:
 
     def found_broken(self, order_id: str) -> "TargetOrders":
         """Return the orders after an order has found the guest broken; the remedies then begin anew."""
-        return replace(self, failed_check=order_id, undo="")
+        return replace(self, failed_check=order_id, undo="", bisection="")
 
     def of_step(self, step: TargetStep) -> str:
         """Return the last order of a step."""
