@@ -50,6 +50,7 @@ from nanny_ops.machine.trust.policy import load as load_policy
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import drain, release_upgrade, repair_wait, rollback
 from nanny_ops.protocol.agents import restart
+from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP
 from nanny_ops.protocol.pins import MAX_PINS, is_exact, is_pattern
@@ -125,6 +126,8 @@ def _check_rollback(job: RollbackJob) -> None:
     if job.timeout_seconds > rollback.MAX_TIMEOUT:
         raise _refusal("The time limit is out of bounds.")
     _check_snapshot(job.snapshot, job.operation_id)
+    if is_kept_state(job.snapshot):
+        raise _refusal(f"'{job.snapshot}' is a kept state, not the snapshot of a patch.")
     _check_backup_storage(job.backup_storage)
 
 

@@ -23,6 +23,7 @@ from typing import Any
 PMXCFS = Path("/etc/pve")
 STATE_DIRS = ("/var/lib/nanny-agent-helper/", "/var/lib/nannyagent/")
 SHARED_FOLDER = "priv/nanny-ops-recent-updates"
+KEPT_STATES = "kept-states"
 PIN_FILE = "/etc/apt/preferences.d/00-nanny-ops-downgrades"
 PING_FILE = "/etc/sysctl.d/60-nanny-ops-ping.conf"
 APT_CACHE = "/var/tmp/nanny-apt-cache"  # noqa: S108  only named here
@@ -35,6 +36,7 @@ DEADLINE, PARALLEL = 60, 4
 _OURS = re.compile(r"Made before operation [A-Za-z0-9][\w.-]{0,127};|The source of a clone for nanny-ops,", re.ASCII)
 #: The heading of a snapshot in a guest's configuration, and the first line of its description.
 _SNAPSHOT = re.compile(r"^\[(nanny-[\w-]+)\]\n#(.*)", re.MULTILINE)
+_STREAM = re.compile(r"/.*/nanny-kept/nanny-kept-[\w-]+", re.ASCII)
 _IMAGE = re.compile(r"\w[\w.:/-]{0,254}:nanny-ops-[\w.-]{1,128}", re.ASCII)
 _NO_DOCKER, _END = "docker-failed", "end"
 #: Prints those of its arguments that exist, and the tags under which nanny-ops has saved images.
@@ -48,6 +50,7 @@ echo {_END}
 """
 
 SNAPSHOTS = "Snapshots, which no longer expire:"
+STREAMS = "Kept states of guests on ZFS, which no longer expire:"
 BACKUPS = "Protected backups, which no retention removes:"
 PINS = "apt pins, which still block harmful versions and all updates of held packages:"
 FILES = "Caches and saved packages:"
@@ -102,6 +105,8 @@ def describe(node: str, pmxcfs: Path | None, state_dirs: Iterable[Path], removed
         items += _backups(node, pmxcfs)
         if str(pmxcfs / SHARED_FOLDER) not in removed:
             items += _record(pmxcfs / SHARED_FOLDER)
+    state_dirs = list(dict.fromkeys(state_dirs))
+    items += _streams(state_dirs)
     pins = read_pins(state_dirs, items)
     targets = [Target(), *(guest for guest in guests if guest.can_be_patched())]
     with ThreadPoolExecutor(PARALLEL) as pool:
@@ -113,7 +118,7 @@ def describe(node: str, pmxcfs: Path | None, state_dirs: Iterable[Path], removed
     if not items:
         return ""
     lines = [f"nanny-ops leaves the following behind. To remove an item, run its command as root on {node}."]
-    for heading in (SNAPSHOTS, BACKUPS, PINS, FILES, IMAGES, SETTINGS, RECORD, UNKNOWN):
+    for heading in (SNAPSHOTS, STREAMS, BACKUPS, PINS, FILES, IMAGES, SETTINGS, RECORD, UNKNOWN):
         if below := [f"  {_printable(line)}" for title, line in items if title == heading]:
             lines += [heading, *below]
     return "\n".join(lines)
@@ -142,6 +147,18 @@ def _snapshots(guests: Iterable[Target]) -> Iterator[Item]:
             if _OURS.match(description):
                 force = " --force" if name.endswith("-bind") else ""
                 yield SNAPSHOTS, f"{guest.program} delsnapshot {guest.name} {name}{force}"
+
+
+def _streams(state_dirs: Iterable[Path]) -> Iterator[Item]:
+    """Yield the folders of kept states. Not only root can write every record, so a path must have their form."""
+    for file in sorted(file for state_dir in state_dirs for file in state_dir.glob(f"{KEPT_STATES}/*.json")):
+        try:
+            folders = [str(folder) for folder in json.loads(file.read_text()).get("folders", [])]
+        except (OSError, ValueError, AttributeError, TypeError):
+            yield UNKNOWN, f"The record of a kept state in {file} cannot be read."
+            continue
+        if present := [folder for folder in folders if _STREAM.fullmatch(folder) and Path(folder).exists()]:
+            yield STREAMS, Target().command("rm", "-r", *present)
 
 
 def _backups(node: str, pmxcfs: Path) -> Iterator[Item]:

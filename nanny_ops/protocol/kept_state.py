@@ -6,14 +6,14 @@ from typing import Annotated, Literal
 
 from annotated_types import MaxLen
 
-from nanny_ops.protocol.snapshot import PREFIX
-
 DAYS = 14
 LIFETIME = timedelta(days=DAYS)
 #: Kept states in one report, and characters of a line of shell.
 MAX_STATES, MAX_COMMAND = 16, 8192
-#: What follows the prefix in the name of a kept state, and what ends the name of a ZFS stream.
-KEPT, STREAM = "kept-", "-zfs"
+#: Seconds that a rollback may need for the shutdown and the copy.
+SECONDS = 4 * 3600 + 600
+#: What begins the name of a kept snapshot or stream, and what ends that of a stream.
+KEPT, STREAM = "nanny-kept-", "-zfs"
 _NOTE = "nanny-ops keeps this state"
 
 #: ``stream``: the changes since a snapshot, in files that ``zfs send`` has written.
@@ -39,6 +39,8 @@ class KeptState:
     open_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
     close_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
     folder: Annotated[str, MaxLen(255)] = ""
+    #: The line of shell that deletes the state before it expires.
+    remove_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
 
 
 KeptStates = Annotated[list[KeptState], MaxLen(MAX_STATES)]
@@ -46,7 +48,7 @@ KeptStates = Annotated[list[KeptState], MaxLen(MAX_STATES)]
 
 def is_kept_state(name: str) -> bool:
     """Return whether a name is that of a kept snapshot or stream."""
-    return name.startswith(PREFIX + KEPT)
+    return name.startswith(KEPT)
 
 
 def method_of(name: str) -> Method:

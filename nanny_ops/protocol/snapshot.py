@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.text.local_times import moment
 
 #: Prefix of the names of snapshots that nanny-ops creates.
@@ -16,7 +17,8 @@ REHEARSAL = "rehearsal-"
 BIND = "-bind"
 _MAKER = re.compile(r"Made before operation ([A-Za-z0-9][A-Za-z0-9._-]{0,127});")
 
-SnapshotKind = Literal["snapshot", "backup"]
+#: ``kept_state``: the state of a guest from before a rollback or a downgrade, however it is stored.
+SnapshotKind = Literal["snapshot", "backup", "kept_state"]
 #: ``made``: its order has not ended, or it is unknown whether it was created; ``kept``: its order kept it;
 #: ``rolled_back``: its guest was rolled back to it; ``removed``: removed by an order; ``gone``: removed by others;
 #: ``foreign``: it has the prefix, but no known order created it.
@@ -70,7 +72,7 @@ def backup_note(operation_id: str) -> str:
 
 @dataclass(frozen=True, kw_only=True)
 class SnapshotRow:
-    """A snapshot or backup.
+    """A snapshot, a backup or a kept state.
 
     ``there`` says whether it exists, null if unknown; ``checked_at`` is when Proxmox VE was last queried, ``why`` the
     reason for its state.
@@ -102,3 +104,5 @@ class SnapshotRow:
     removed_by: str | None
     #: When it is removed automatically; null if it is not.
     expires_at: str | None
+    #: Of a kept state that its task has reported: how its files are recovered.
+    recovery: KeptState | None = None

@@ -6,6 +6,7 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import Finding, Order, Refused, convert_record
 from nanny_ops.machine.interface.verbs import RollbackJob
 from nanny_ops.machine.trust import downgrade
+from nanny_ops.protocol import kept_state
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.order import REASON_CAP, OrderRecord, OrderResult
 from nanny_ops.protocol.pins import as_output
@@ -36,6 +37,11 @@ class Rollback(JobOperation[OrderRecord]):
             is_unattended=record.spec.get("is_urgent") is True,
         )
         return downgrade.bounded_pins(job, self._policy)
+
+    def extra_seconds(self, record: OrderRecord) -> int:
+        """Return the time for keeping the guest's state."""
+        del record
+        return kept_state.SECONDS
 
     def result(self, order: Order, finding: Finding) -> OrderResult:
         """Return the body that reports a result."""

@@ -122,7 +122,7 @@ EVERYDAY: dict[str, dict[str, str]] = {
     "Patch": {
         "patch GUEST": "Patch now, with snapshot and health check.",
         "patch downgrade": "Downgrade an update, and keep all data.",
-        "snapshot rollback": "Roll a guest back; newer data is lost.",
+        "snapshot rollback": "Roll a guest back to a snapshot.",
         "reboot GUEST": "Reboot a guest or host.",
         "schedule add": "Schedule recurring patch runs.",
         "hold add PACKAGE": "Keep a package at its version.",

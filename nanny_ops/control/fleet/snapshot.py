@@ -16,10 +16,11 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.fleet.snapshot_status import LAG, LastReadings, Presence, find_listed, has_own_name
 from nanny_ops.control.fleet.store import proxmox_store, snapshot_store
-from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, KEPT_STATE, Snapshot
 from nanny_ops.control.fleet.usage import guest_key
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol import kept_state
 from nanny_ops.protocol import snapshot as protocol
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import OPEN
@@ -73,10 +74,10 @@ def readings(
 
 def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], now: datetime) -> None:
     """Compare the stored snapshots and backups of some guests with the lists of Proxmox VE, and update their states."""
-    known = snapshot_store.of_guests(tx, place.scope, {item.vmid for item in read})
+    known = snapshot_store.of_guests(tx, place.scope, {item.vmid for item in read}, with_kept_states=True)
     found_again: list[Reading] = []
     for item in read:
-        rows = {row.name: row for row in known if row.vmid == item.vmid and row.kind == "snapshot"}
+        rows = {row.name: row for row in known if row.vmid == item.vmid and row.method == "snapshot"}
         for row in rows.values():
             entry = find_listed(row, item.snapshots, item.name)
             if entry is None:
@@ -115,10 +116,11 @@ def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapsh
     guests, readings = snapshot_store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     clusters = proxmox_store.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
     busy = snapshot_store.in_use(tx, rows, now)
-    found = []
+    found, recoveries = [], snapshot_store.reported_states(tx, rows)
     for row in rows:
         guest = guests.get((row.scope, row.vmid))
-        found.append(_shown(row, guest, readings.get_presence(row, guest), clusters, in_use=row.operation_id in busy))
+        shown = _shown(row, guest, readings.get_presence(row, guest), clusters, in_use=row.operation_id in busy)
+        found.append(replace(shown, recovery=recoveries.get(row.id)))
     return found
 
 
@@ -153,6 +155,7 @@ def _note_presence(tx: Tx, row: Snapshot, listed: ListedSnapshot, read: Reading,
         and protocol.skips_mounts(row.name)
         and row.state in ("kept", "rolled_back")
         and not is_noticed
+        and (row.kind != KEPT_STATE or read.at > row.state_at + LONG_LAG)  # an older list may show its creation
     ):
         seen = replace(seen, expires_at=now, reason=HALF_REMOVED)
     if seen != row:
@@ -203,6 +206,8 @@ def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: ListedSna
         made_at=from_seconds(listed.at) if listed.at else None,
         seen_at=read.at,
     )
+    if kept_state.is_kept_state(listed.name):
+        row = replace(row, kind=KEPT_STATE, expires_at=(row.made_at or now) + kept_state.LIFETIME if creator else None)
     snapshot_store.put(tx, row, known=False)
 
 

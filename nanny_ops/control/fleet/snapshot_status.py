@@ -51,13 +51,15 @@ class LastReadings:
             return Presence(False, row.state_at, self._age(row.state_at))
         if guest is None:
             return Presence(None, reason=f"No agent has reported guest {row.vmid} yet.")
-        if guest.gone_at is not None and row.kind == "snapshot":
+        if guest.gone_at is not None and row.method != "backup":
             return Presence(
                 False, guest.gone_at, self._age(guest.gone_at), "Its guest was destroyed, and the snapshot with it."
             )
         line = self._line(row, guest)
         if (reported := self._from_creating_order(row, guest, line)) is not None:
             return reported
+        if row.method == "stream":
+            return Presence(None, reason=_UNLISTED)
         if line is None or line.at is None:
             return Presence(None, reason="" if line is None else line.reason)
         age = self._age(line.at)
@@ -67,8 +69,8 @@ class LastReadings:
         if line.state != "ok" or self.now - line.at > STALE:
             reason = line.reason or f"Its guest was last checked {age // 3600} hours ago."
             return Presence(None, line.at, age, reason)
-        exists = _listed(row, guest, line.at) if row.kind == "snapshot" else _newest(row, guest.body, line.at)
-        return Presence(exists, line.at, age, _HIDDEN if exists is None and row.kind == "backup" else "")
+        exists = _listed(row, guest, line.at) if row.method == "snapshot" else _newest(row, guest.body, line.at)
+        return Presence(exists, line.at, age, _HIDDEN if exists is None and row.method == "backup" else "")
 
     def _from_creating_order(self, row: Snapshot, guest: Any, line: Any) -> Presence | None:
         """Return the result from the order that made it, if there was no reading since."""
@@ -81,7 +83,7 @@ class LastReadings:
 
     def _line(self, row: Snapshot, guest: Any) -> Any:
         """Return the fact about a guest's lists; facts about backups have the name of their node."""
-        lines = self.lines[row.kind]
+        lines = self.lines.get(row.method, {})
         names = (guest_key(guest.kind, guest.vmid), guest.node, "")
         return next((lines[key] for name in names if (key := (row.scope, guest.reported_by, name)) in lines), None)
 
@@ -90,6 +92,7 @@ class LastReadings:
 
 
 _HIDDEN = "Only the newest backup of a guest that nanny-ops did not make is reported."
+_UNLISTED = "It is stored in files on the node, which Proxmox VE does not list."
 
 
 def listed_in(body: Mapping[str, Any]) -> list[ListedSnapshot]:

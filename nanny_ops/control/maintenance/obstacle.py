@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from nanny_ops.protocol.drain import DrainDisk, DrainGuest, DrainPeer, FailingReplication, machine_version
+from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.snapshot import PREFIX
 from nanny_ops.protocol.text.plural import counted
@@ -135,7 +136,7 @@ def _refusals(guest: DrainGuest) -> Iterator[str]:
 
 def _removal(guest: DrainGuest, names: list[str]) -> str:
     command = f"'nanny-ops snapshot prune --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
-    ours = [name for name in names if name.startswith(PREFIX)]
+    ours = [name for name in names if name.startswith(PREFIX) and not is_kept_state(name)]
     if ours == names:
         return f"remove these snapshots of earlier patches with {command}"
     return f"remove them (those of earlier patches with {command})" if ours else "remove them"

@@ -26,6 +26,7 @@ from nanny_ops.control.patching.store import patch_store, prune_store
 from nanny_ops.control.rollouts import state as rollout_state
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.drain import ClusterReading
+from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.patch_report import restored
@@ -100,6 +101,8 @@ def _rows(run: MaintenanceRun, node: MaintenanceNode, vmid: int, names: Sequence
 
 def _why_kept(run: MaintenanceRun, rows: Sequence[Snapshot], names: Sequence[str]) -> str:
     """Return why the named snapshots of a guest stay; ``rows`` are those that orders are known to have made."""
+    if kept := next(filter(is_kept_state, names), ""):
+        return f"{kept} is a kept state. 'nanny-ops snapshot show {kept}' says how to remove it early."
     if len(rows) < len(names):
         return "No finished patch is known to have taken these snapshots."
     if prune_store.is_switched_off(run.tx):

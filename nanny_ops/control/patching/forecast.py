@@ -25,6 +25,7 @@ from nanny_ops.control.fleet.store import proxmox_store, storage_store
 from nanny_ops.control.patching import (
     backup_storage,
     forecast_protection,
+    forecast_rollback,
     forecast_room,
     guest_disks,
     image,
@@ -253,6 +254,8 @@ class Forecast:
         storages = self._storages_of(summary.scope).get(machine.node, {})
         setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, self._bind_snapshots(agent))
         shield = self._of_guest(guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
+        if shield.kind == "snapshot" and guest:
+            remarks += forecast_rollback.warnings(self._tx, terms, agent, guest)
         if shield.kind == "snapshot" and self._work.names_lost_snapshots:
             start = min(self._work.starts, default=self._now)
             remarks += snapshot_retention.warnings(self._tx, terms, agent, summary.vmid, start)

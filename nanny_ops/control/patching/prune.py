@@ -20,16 +20,17 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import missing_agent, snapshot
 from nanny_ops.control.fleet.snapshot_status import LastReadings
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store, snapshot_store
-from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, MANAGED_STATES, Filter, Snapshot
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, KEPT_STATE, MANAGED_STATES, Filter, Snapshot
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import guest_disks, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.realtime import PRUNE_OPERATIONS
+from nanny_ops.protocol.kept_state import LIFETIME
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import Outcome
@@ -177,10 +178,9 @@ def place(
         guest_id=request.guest_id,
         agent_id=request.agent_id,
         cluster=request.cluster,
-        kind="snapshot",
         states=EXISTING_STATES,
     )
-    found, _ = snapshot_store.page(tx, teams, wanted, MAX_ROWS, 0)
+    found, _ = snapshot_store.page(tx, teams, replace(wanted, kind="snapshot"), MAX_ROWS, 0)
     to_remove = _to_remove(found, keep, hours, now)
     if request.keep is None and request.older_than_hours is None:  # the configured limits are those of patches
         to_remove = [
@@ -188,6 +188,8 @@ def place(
             for row in to_remove
             if not patch_upgrade.keeps_snapshot(tx, row.operation_id, row.made_at or row.created_at, now)
         ]
+    kept_states, _ = snapshot_store.page(tx, teams, replace(wanted, kind=KEPT_STATE), MAX_ROWS, 0)
+    to_remove += [row for row in kept_states if keep == 0 or _has_expired(row, now)]
     until = order_service.parse_expiry(request.expires_at, now, KIND.lifetime)
     created, skipped = draft_orders(tx, to_remove, person.id, until, now)
     if len(created) > MAX_ORDERS:
@@ -234,8 +236,13 @@ def sweep(tx: Tx, now: datetime, limit: int = 50, window_of: WindowOf | None = N
     return [lifecycle.create(tx, order) for order in orders]
 
 
+def _has_expired(kept_state: Snapshot, now: datetime) -> bool:
+    """Return whether a kept state has had its time; the sweep has put off the expiry of one that it has tried."""
+    return min(kept_state.created_at + LIFETIME, kept_state.expires_at or NEVER) <= now
+
+
 def _stalls(tx: Tx, row: Snapshot) -> bool:
-    guest = proxmox_store.known_guest(tx, row.scope, row.vmid) if row.kind == "snapshot" else None
+    guest = proxmox_store.known_guest(tx, row.scope, row.vmid) if row.method == "snapshot" else None
     return guest is not None and bool(guest_disks.stalls(tx, guest))
 
 
@@ -300,6 +307,8 @@ class _Choice:
     busy: Collection[str]
     reporting: dict[tuple[str, str], str]
     agents: dict[str, Agent]
+    #: The streams that have not expired, by scope, VMID and the snapshot without which they cannot be read.
+    streams: dict[tuple[str, int, str], Snapshot]
 
     @classmethod
     def of(cls, tx: Tx, to_remove: Sequence[Snapshot], now: datetime) -> "_Choice":
@@ -310,6 +319,7 @@ class _Choice:
             busy=snapshot_store.in_use(tx, to_remove, now),
             reporting=reporting,
             agents=agent_store.get_many(tx, set(reporting.values())),
+            streams=_streams_by_base(tx, to_remove, now),
         )
 
     def agent(self, row: Snapshot) -> Agent | None:
@@ -327,6 +337,8 @@ class _Choice:
         presence = self.readings.get_presence(row, guest)
         if presence.exists is False:
             return "gone", ""
+        if reason := self._why_kept(row, now):
+            return "kept_state", reason
         if guest is None or guest.unknown_since is not None:
             return "unknown", presence.reason or "The state of its guest is unknown."
         if agent is None:
@@ -340,6 +352,12 @@ class _Choice:
         except Conflict as error:
             return "refused", error.message
         return "", ""
+
+    def _why_kept(self, row: Snapshot, now: datetime) -> str:
+        if row.kind == KEPT_STATE and not _has_expired(row, now):
+            return f"It is a kept state. 'nanny-ops snapshot show {row.name}' says how to remove it early."
+        stream = self.streams.get((row.scope, row.vmid, row.name))
+        return f"The kept state {stream.name} can only be read together with this snapshot." if stream else ""
 
     def order(
         self, tx: Tx, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: datetime, now: datetime
@@ -356,9 +374,17 @@ class _Choice:
 
 def _doomed(row: Snapshot, images: list[str]) -> dict[str, Any]:
     found: dict[str, Any] = {"name": row.name, "operation_id": row.operation_id}
-    if row.kind == "backup":
+    if row.method == "backup":
         found |= {"name": backup_name(row.name), "volume": row.name}
-    return found | {"images": images} if images else found
+    return found | {"images": images} if images and row.kind != KEPT_STATE else found
+
+
+def _streams_by_base(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> dict[tuple[str, int, str], Snapshot]:
+    wanted = Filter(kind=KEPT_STATE, states=MANAGED_STATES)
+    kept, _ = snapshot_store.page(tx, {row.team_id for row in rows}, wanted, MAX_ROWS, 0)
+    streams = [row for row in kept if row.method == "stream" and not _has_expired(row, now)]
+    states = snapshot_store.reported_states(tx, streams)
+    return {(row.scope, row.vmid, states[row.id].base): row for row in streams if row.id in states}
 
 
 def _plain(result: PruneResult) -> list[Removal]:
@@ -372,9 +398,9 @@ def _store_outcomes(tx: Tx, order: StoredOrder, removals: Iterable[Removal], now
     for removal in removals:
         if (item := named.get(removal.name)) is None:
             continue
-        kind = "backup" if item.volume else "snapshot"
-        row = snapshot_store.named(tx, scope, order.vmid or 0, kind, item.volume or item.name)
-        if row is None:
+        kind, name = "backup" if item.volume else "snapshot", item.volume or item.name
+        row = snapshot_store.named(tx, scope, order.vmid or 0, kind, name)
+        if (row := row or snapshot_store.named(tx, scope, order.vmid or 0, KEPT_STATE, name)) is None:
             continue
         # A reading of Proxmox VE may miss the snapshot before this result arrives.
         if row.state not in EXISTING_STATES and (row.state, removal.outcome) != ("gone", "removed"):

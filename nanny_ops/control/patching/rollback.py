@@ -27,13 +27,23 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import guest_disks, repair_wait, served_storages, status_update
+from nanny_ops.control.patching import (
+    backup_storage,
+    forecast_rollback,
+    guest_disks,
+    repair_wait,
+    served_storages,
+    snapshot_update,
+    status_update,
+)
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.failure import downgrade_offer, pinned_fixes, pinning, undone_patch
 from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol import kept_state
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.patch_order import ANY_STORAGE, PatchOptions
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.pins import from_output
 from nanny_ops.protocol.pve import pending_changes
@@ -71,7 +81,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
     name = "rollback"
     noun = "rollback"
     request = RollbackRequest
-    #: The person has agreed to lose what the guest has written until now, and not its next hours too.
+    #: The person has agreed to discard what the guest has written until now, and not its next hours too.
     lifetime = timedelta(minutes=15)
     uncancellable = "The guest is already being rolled back."
 
@@ -85,6 +95,8 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         _require_free(tx, guest, now, is_automatic=isinstance(request, AutomaticRollback))
         _require_allowed(tx, agent, guest.vmid, now)
         spec = {"snapshot": request.snapshot, "made_before": made_before, "timeout_seconds": request.timeout_seconds}
+        if storage := backup_storage.of_guest(tx, agent, guest, _wanted_storage(tx, made_before, request)):
+            spec["backup_storage"] = storage
         if request.start:
             spec["start"] = True
         if isinstance(request, AutomaticRollback) and _outside_files(tx, made_before):
@@ -96,8 +108,13 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         _require_allowed(tx, agent, order.vmid, now)
         return order
 
+    def longest_seconds(self, order: StoredOrder) -> int:
+        """Return the time for keeping the guest's state and for the rollback."""
+        return kept_state.SECONDS + order.spec.timeout_seconds
+
     def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:
         """Forget the guest's last check, which makes its updates and fixes unknown and a new check due."""
+        snapshot_update.remember_kept_states(tx, order, result.kept_states, now)
         if order.outcome not in (*DONE, *DOUBTFUL):
             return
         scope, target = status_update.place(tx, order)
@@ -135,6 +152,7 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
     row = snapshot.show(tx, person, snapshot_id, now)
     guest = proxmox_store.guest(tx, row.guest_id or "", person.teams)
     agent_id = selection_store.reporting(tx, [guest.team_id]).get((guest.scope, guest.node), "") if guest else ""
+    doubts = _warnings(tx, guest, row.name) if guest else []
     try:
         _require_usable(tx, row)
         if (agent := agent_store.get(tx, agent_id, person.teams)) is None:
@@ -143,6 +161,11 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
             raise Conflict(f"{reason} {BY_HAND}")  # noqa: TRY301
         request = RollbackRequest(agent_id=agent.id, vmid=row.vmid, snapshot=row.name)
         order_service.draft(tx, person, "rollback", agent, request, now)
+        doubts += (
+            forecast_rollback.refusals(tx, agent, guest, _wanted_storage(tx, row.operation_id, request))
+            if guest
+            else ()
+        )
         refusal = ""
     except (Conflict, NotFound, ValidationFailed) as error:
         refusal = error.message
@@ -155,9 +178,16 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
         node=row.node,
         agent_id=agent_id,
         effects=_effects(guest) if guest else [],
-        warnings=_warnings(tx, guest, row.name) if guest else [],
+        warnings=doubts,
         refusal=refusal,
     )
+
+
+def _wanted_storage(tx: Tx, patch_id: str | None, request: RollbackRequest) -> str:
+    """Return the patch's storage for a backup of the current state; for a person, any storage if it had none."""
+    patch = order_store.find(tx, patch_id or "")
+    storage = patch.request_as(PatchOptions).backup_storage if patch else ""
+    return storage if storage or isinstance(request, AutomaticRollback) else ANY_STORAGE
 
 
 def _outside_files(tx: Tx, patch_id: str | None) -> list[str]:
@@ -187,7 +217,8 @@ def _creating_patch(tx: Tx, guest: Guest, request: RollbackRequest, now: datetim
     """Return the patch that made the snapshot of a request. Raises Conflict, ValidationFailed."""
     if isinstance(request, AutomaticRollback):
         return request.patch_id
-    if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", request.snapshot)) is None:
+    kind = snapshot_store.KEPT_STATE if kept_state.is_kept_state(request.snapshot) else "snapshot"
+    if (row := snapshot_store.named(tx, guest.scope, guest.vmid, kind, request.snapshot)) is None:
         raise ValidationFailed(
             f"snapshot: nanny-ops did not take a snapshot {request.snapshot!r} of guest {guest.vmid}, and only rolls "
             f"back to its own snapshots; 'nanny-ops snapshot list --guest {guest.vmid}' lists them.",
@@ -199,6 +230,10 @@ def _creating_patch(tx: Tx, guest: Guest, request: RollbackRequest, now: datetim
 
 def _require_usable(tx: Tx, row: SnapshotRow) -> None:
     """Raise Conflict unless it is a snapshot that an ended order made, and that may still exist."""
+    if row.kind == snapshot_store.KEPT_STATE:
+        raise Conflict(
+            f"{row.name} is a kept state; 'nanny-ops snapshot show {row.name}' says how to recover its files."
+        )
     if row.kind != "snapshot":
         raise Conflict(f"{row.name} is a backup; restore it in Proxmox VE.")
     if row.there is False:
@@ -239,18 +274,16 @@ def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> N
 
 
 def _effects(guest: Guest) -> list[str]:
-    stop = "HA powers the guest off" if guest.body.get("ha_state") else "The guest is powered off"
+    stop = "HA shuts the guest down" if guest.body.get("ha_state") else "The guest is shut down"
     power = {
-        "running": f"{stop} without a shutdown, and it is started again afterwards.",
+        "running": f"{stop}, and it is started again afterwards.",
         "stopped": "The guest is stopped, and stays stopped.",
     }
     return [
-        (
-            "All data written to the guest's disks since the snapshot is permanently lost: files, databases, mail and "
-            "logs."
-        ),
+        "All data written to the guest's disks since the snapshot is discarded: files, databases, mail and logs.",
+        f"The current state is kept for {kept_state.DAYS} days, so that you can recover files from it.",
         "The guest's configuration in Proxmox VE is rolled back too.",
-        power.get(guest.status, "If the guest runs, it is powered off without a shutdown and started again."),
+        power.get(guest.status, "If the guest runs, it is shut down and started again."),
         "The updates installed since the snapshot are undone. Recent updates are then held; see 'nanny-ops hold list'.",
     ]
 
@@ -283,7 +316,8 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
     if newer and (storages := [item.name for item in guest_disks.setups_in_use(tx, guest) if item.is_newest_only]):
         warnings.append(
             f"The storage {', '.join(storages)} can only be rolled back to its newest snapshot. "
-            f"First remove {', '.join(newer)} in Proxmox VE; nanny-ops removes nothing for a rollback."
+            f"First remove {', '.join(newer)} in Proxmox VE; nanny-ops removes nothing for a rollback. "
+            "A kept state on ZFS cannot be read without the snapshot of its patch."
         )
     if series := guest_disks.snapshot_series(tx, guest):
         warnings.append(

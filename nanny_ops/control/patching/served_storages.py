@@ -50,5 +50,5 @@ def warnings(tx: Tx, agent: Agent, guest: Guest) -> Iterator[str]:
 def rollback_warnings(tx: Tx, guest: Guest) -> Iterator[str]:
     """Yield what the preview of a rollback by hand says."""
     if (served := storage_server.served_by(tx, guest.scope, guest.vmid)).storages:
-        loss = "Data that other guests have stored on this guest's disks since the snapshot is lost."
+        loss = "Data that other guests have stored on this guest's disks since the snapshot is discarded."
         yield f"The guest serves {named_storages(served.storages)}. {loss} {served.why_it_must_run}".rstrip()

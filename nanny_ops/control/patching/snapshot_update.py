@@ -1,17 +1,19 @@
 """How the report of a patch updates the known snapshots and backups of its guest."""
 
 import uuid
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, KEPT_STATE, Snapshot
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import snapshot_retention, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.protocol.kept_state import LIFETIME, KeptState
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_order import PatchOptions
@@ -34,11 +36,42 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         end = step_end.named(report.end)
         if end is not None and step_end.changed_nothing(end):
             _expire_needless(tx, scope, order.vmid, protection, now)
-    rows = snapshot_store.of_guests(tx, scope, [order.vmid]) if report.removed else []
+    remember_kept_states(tx, order, report.kept_states, now)
+    rows = snapshot_store.of_guests(tx, scope, [order.vmid], with_kept_states=True) if report.removed else []
     for known in rows:
         name = backup_name(known.name) if known.kind == "backup" else known.name
         if name in report.removed and snapshot_retention.existed_during(known, order):
             snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason=f"Removed by {order.id}.")
+
+
+def remember_kept_states(tx: Tx, order: StoredOrder, states: Sequence[KeptState], now: datetime) -> None:
+    """Record the states that a patch or a rollback has kept; idempotent."""
+    for state in states:
+        (scope, target), name = status_update.place(tx, order), plain(state.name)
+        known = snapshot_store.named(tx, scope, order.vmid or 0, KEPT_STATE, name)
+        if known is not None and known.state not in EXISTING_STATES:
+            continue
+        made_at = min(parse_reported(state.made_at) or now, now)
+        row = Snapshot(
+            id=known.id if known else f"snapshot-{uuid.uuid4()}",
+            team_id=order.team_id,
+            scope=scope,
+            target=target,
+            vmid=order.vmid or 0,
+            kind=KEPT_STATE,
+            name=name,
+            storage=name.partition(":")[0][:255] if state.method == "backup" else "",
+            agent_id=order.agent_id,
+            operation_id=order.id,
+            state="kept",
+            state_at=now,
+            created_at=known.created_at if known else now,
+            made_at=made_at,
+            seen_at=known.seen_at if known else None,
+            # A node whose clock is behind must not shorten the time.
+            expires_at=max(made_at, order.started_at or made_at) + LIFETIME,
+        )
+        snapshot_store.put(tx, row, known=known is not None)
 
 
 def let_expire(tx: Tx, patch: StoredOrder) -> None:

@@ -39,6 +39,7 @@ from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.machine.targets import target_lock
 from nanny_ops.machine.targets.target import Target
+from nanny_ops.protocol.kept_state import DAYS
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import REASON_CAP
 from nanny_ops.protocol.pve import pending_changes
@@ -193,6 +194,8 @@ class RollbackRun:
 
     def _done(self) -> str:
         done = f"Guest {self.job.vmid} was rolled back to {self.job.snapshot}."
+        if kept := self.journal.facts.kept_states:
+            done = f"{done} Its previous state is kept for {DAYS} days as {kept[-1].name}."
         if changes := self.journal.facts.pending_changes:
             return f"{done} The rollback discarded the guest's pending changes ({pending_changes.listed(changes)})."
         return done
@@ -200,7 +203,7 @@ class RollbackRun:
     def _not_done(self, error: ProxmoxError) -> tuple[Outcome, str]:
         """Return the result of a rollback that has failed after the check, without a task that may still run."""
         reason = f"Guest {self.job.vmid} was not rolled back: {error.message}"
-        if isinstance(error, ProxmoxForbidden):
+        if isinstance(error, ProxmoxForbidden | StateNotKept):
             return Outcome.REFUSED, reason
         if isinstance(error, ProxmoxGone):
             return Outcome.TARGET_LOST, reason

@@ -20,7 +20,7 @@ from typing import Any
 import nanny_ops
 from nanny_ops.errors import ProgramMissing
 from nanny_ops.machine.run import GRACE, ProcessResult, run
-from nanny_ops.protocol import rehearsal, repair_wait
+from nanny_ops.protocol import kept_state, rehearsal, repair_wait
 
 #: Seconds a supervisor may take until it has its lock.
 LAUNCH = 30.0
@@ -243,6 +243,7 @@ def _seconds(directory: Path) -> int:
         runs += 1 if (order.get("updaters") or {}).get("run") else 0
         trial = rehearsal.seconds(int(order["timeout_seconds"])) if plan.get("rehearse") else 0
         wait = int((plan.get("release_upgrade") or {}).get("wait_for_repair_seconds", 0))
+        protection += kept_state.SECONDS if "snapshot" in order else 0  # a rollback
         more = hooks + protection + trial + repair_wait.longest(wait, int(order["timeout_seconds"]))
         return runs * int(order["timeout_seconds"]) + int(plan.get("bake_seconds", 0)) + more
     except (OSError, ValueError, KeyError, TypeError, AttributeError):

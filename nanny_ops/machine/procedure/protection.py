@@ -206,6 +206,9 @@ def _remove_old_kept_states(context: JobContext, pve: PveGuest) -> None:
         if expiry.has_expired(record, now):
             try:
                 snapshot.delete(pve.api, pve.find(), record.name, pace=context.pace, root=context.root)
+            except SnapshotHeld as error:
+                context.notes.append(error.message)
+                continue
             except GuestLeftLocked as error:
                 context.remember(lock_left=error.message[:4096])
                 raise

@@ -8,6 +8,8 @@ from typing import Any
 from nanny_ops.protocol.pve.volume import VOLUME, attached_disks
 from nanny_ops.protocol.text.plural import first_of
 
+#: Types of storage whose volumes only the guests of one node can use.
+LOCAL = ("zfspool", "lvmthin", "btrfs")
 #: A volume's name within a path of the node; the device mapper doubles its hyphens.
 _IN_PATH = re.compile(r"(?:subvol|vm)-\d+-[\w.-]+")
 _FORMAT = re.compile(r"\.(?:subvol|raw|qcow2|vmdk)$|-part\d+$")

@@ -370,6 +370,12 @@ def test_a_rollback_follows_from_patch_only_where_the_control_plane_may_sign(tmp
     assert make(tmp_path, 'operations = ["rollback"]', [f"{KEYS[0]} offline"]).authorize(job) == job
 
 
+@pytest.mark.parametrize("fields", [{"snapshot": "nanny-kept-1"}, {"backup_storage": "../local"}])
+def test_a_rollback_takes_no_kept_state_and_no_malformed_storage(tmp_path: Path, fields: dict[str, str]) -> None:
+    with pytest.raises(VerbRefused, match=r"kept state|malformed"):
+        make(tmp_path, keys=[f"{KEYS[0]} control-plane"]).authorize(replace(GO_BACK, **fields))
+
+
 def test_images_are_updated_and_removed_only_with_their_own_permission(tmp_path: Path) -> None:
     update = replace(APPLY, vmid=101, images=ImagePlan(update=True))
     doomed = Doomed(name="nanny-1", operation_id="op-1", images=["sha256:" + "0" * 64])

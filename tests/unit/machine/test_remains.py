@@ -13,8 +13,10 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.machine import remains
+from nanny_ops.machine.procedure import snapshot_record
 from nanny_ops.machine.procedure.downgrade import installed, record_file
 from nanny_ops.machine.procedure.pins.record import Record
+from nanny_ops.machine.proxmox.zfs_stream import Source
 from nanny_ops.machine.release import download
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol import pins, snapshot
@@ -171,6 +173,15 @@ def test_the_commands_remove_only_our_protected_backups_of_this_node(node: Path,
     assert nas.volumes[""] == others
     nas.offline.add("pve1")
     assert "The backups on nas cannot be read" in listed(node, remains.UNKNOWN)[0]
+
+
+def test_the_streams_of_kept_states_are_listed_but_no_other_folder(node: Path) -> None:
+    name = "nanny-kept-20270105163000-ab12-zfs"
+    (folder := Source("tank/subvol-101-disk-0", node).folder(name)).mkdir(parents=True)
+    record = snapshot_record.Record(vmid=101, name=name, job_id="r", made=1, folders=[str(folder), str(node)])
+    (node / "kept").mkdir()
+    snapshot_record.Records(node / "kept/jobs", snapshot_record.KEPT_STATES).add(record)
+    assert f"{remains.STREAMS}\n  rm -r {folder}\n" in remains.describe("pve1", None, [node / "kept"]) + "\n"
 
 
 def test_the_copy_in_the_collection_runs_without_the_product(node: Path) -> None:

@@ -4,6 +4,7 @@ import uuid
 from dataclasses import asdict, replace
 from typing import Annotated, Any, get_args
 
+import msgspec
 import typer
 
 from nanny_ops.cli.operator.patching.order import watch_to_end
@@ -31,6 +32,7 @@ from nanny_ops.cli.terminal.table import (
 from nanny_ops.cli.terminal.value_format import in_words, printable
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, LossRequest
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.prune import Prune, Pruning
@@ -86,10 +88,14 @@ def list_snapshots(
 def show_snapshot(
     snapshot: Annotated[str, typer.Argument(metavar="SNAPSHOT", help="Id or name.")], as_json: AsJson = False
 ) -> None:
-    """Show a snapshot: its task, whether it exists, and when that was last checked."""
+    """Show a snapshot: its task, whether it exists, and how to recover files from a kept state."""
     with connect() as client:
         found = client.snapshot(snapshot if UUID.fullmatch(snapshot.lower()) else _named(client, snapshot))
     show_one(asdict(found) if as_json else summary(found), as_json=as_json)
+    if found.recovery and found.there is not False and not as_json:
+        _print_recovery(found.recovery)
+        if found.recovery.remove_command:
+            typer.echo(f"To remove it before it expires, run:\n  {printable(found.recovery.remove_command)}")
 
 
 @app.command("rollback")
@@ -98,14 +104,14 @@ def roll_back(
         str,
         typer.Argument(metavar="GUEST|SNAPSHOT", help="A guest, for its newest snapshot; or a snapshot's name or id."),
     ],
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would be lost.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Do not ask for confirmation.")] = False,
     watch: Annotated[
         bool, typer.Option("--watch/--no-watch", help="Follow it; exit code 1 unless it succeeds.")
     ] = True,
     as_json: AsJson = False,
 ) -> None:
-    """Roll a guest back to a snapshot of nanny-ops; all data written since the snapshot is lost."""
+    """Roll a guest back to a snapshot of nanny-ops; its current state is kept for 14 days."""
     with connect() as client:
         snapshot_id = _to_roll_back(client, snapshot)
         preview = client.preview_rollback(snapshot_id)
@@ -123,6 +129,9 @@ def roll_back(
         placed = client.roll_back(snapshot_id, key=str(uuid.uuid4()))
         if watch:
             watch_to_end(client, placed, as_json=as_json, done=f"{preview.vmid} {preview.guest}: rolled back.")
+            kept = [] if as_json else (client.order(placed.id).result or {}).get("kept_states", [])
+            if kept:
+                _print_recovery(msgspec.convert(kept[-1], KeptState))
         elif as_json:
             show_one(asdict(placed), as_json=True)
         else:
@@ -173,7 +182,7 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
     """Return the main fields of a snapshot; --json has the rest."""
     as_of = f", as of {age(row.checked_at)}" if row.checked_at else ""
     return {
-        row.kind: row.name,
+        in_words(row.kind): row.name,
         "id": row.id,
         "of": f"{row.vmid} {row.guest}".strip(),
         "node": row.node,
@@ -198,6 +207,17 @@ def _row(row: SnapshotRow) -> dict[str, Any]:
 def _shows_expiry(row: SnapshotRow) -> bool:
     """Return whether an expiry is shown; that of a removed snapshot is only for scripts, as a released value."""
     return bool(row.expires_at) and not (is_window() and row.state in {"removed", "gone"})
+
+
+def _print_recovery(state: KeptState) -> None:
+    if state.open_command:
+        lines = [
+            f"To read the kept files in {state.folder}, run as root on {state.node}:",
+            f"  {state.open_command}",
+            "When you have copied them, run:",
+            f"  {state.close_command}",
+        ]
+        typer.echo("\n".join(map(printable, lines)))
 
 
 def _print_pruning(response: Pruning) -> None:

@@ -35,7 +35,7 @@ async def list_snapshots(
     operation_id: Annotated[
         str, Query(max_length=64, description="Only snapshots that this task took, by its id.")
     ] = "",
-    kind: Annotated[SnapshotKind | None, Query(description="Only snapshots or only backups.")] = None,
+    kind: Annotated[SnapshotKind | None, Query(description="Only snapshots, backups or kept states.")] = None,
     state: Annotated[SnapshotState | None, Query(description="Only those of this state.")] = None,
     older_than_hours: Annotated[int | None, Query(ge=0, le=87_600, description="Only those older than this.")] = None,
     past: Annotated[bool, Query(description="Include those that are removed or gone.")] = False,

@@ -5,19 +5,23 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+import msgspec
 from sqlalchemy import ColumnElement, Row, delete, func, insert, or_, select, update
 
 from nanny_ops.control.db.database import DELETE_BATCH, Tx
-from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.core import operations, patch_reports
 from nanny_ops.control.db.tables.proxmox import clusters, facts, guests, snapshots
 from nanny_ops.control.db.transaction import has_prefix
 from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.protocol.kept_state import KeptState, method_of
 from nanny_ops.protocol.operation import OPEN, Status
 
 #: States in which a snapshot or backup may still exist.
 EXISTING_STATES = ("made", "kept", "rolled_back", "foreign")
 #: Those of them for snapshots and backups made by our orders.
 MANAGED_STATES = ("made", "kept", "rolled_back")
+#: The kind of a state that was kept before a rollback or a downgrade. Only its own expiry ends it.
+KEPT_STATE = "kept_state"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,6 +47,11 @@ class Snapshot:
     made_at: datetime | None = None
     seen_at: datetime | None = None
     expires_at: datetime | None = None
+
+    @property
+    def method(self) -> str:
+        """Return what it is on the node: a snapshot, a backup or a stream."""
+        return method_of(self.name) if self.kind == KEPT_STATE else self.kind
 
 
 @dataclass(frozen=True)
@@ -92,7 +101,8 @@ def put(tx: Tx, row: Snapshot, *, known: bool) -> None:
 
 def keep_of_order(tx: Tx, order_id: str) -> None:
     """Take the expiry from the snapshot of a patch."""
-    tx.connection.execute(update(snapshots).where(snapshots.c.operation_id == order_id).values(expires_at=None))
+    chosen = (snapshots.c.operation_id == order_id) & (snapshots.c.kind != KEPT_STATE)
+    tx.connection.execute(update(snapshots).where(chosen).values(expires_at=None))
 
 
 def of_rollout(tx: Tx, rollout_id: str, target: str = "") -> dict[tuple[str, str], list[Snapshot]]:
@@ -116,13 +126,29 @@ def is_being_removed(tx: Tx, row: Snapshot) -> bool:
     return any(item["operation_id"] == row.operation_id for request in requests for item in request["snapshots"])
 
 
-def of_guests(tx: Tx, scope: str, vmids: Collection[int]) -> list[Snapshot]:
+def of_guests(tx: Tx, scope: str, vmids: Collection[int], *, with_kept_states: bool = False) -> list[Snapshot]:
     """Return all snapshots and backups of some guests of a scope, oldest first."""
     found: list[Snapshot] = []
     for chunk in chunks(sorted(vmids)):
         chosen = (snapshots.c.scope == scope) & snapshots.c.vmid.in_(chunk)
+        if not with_kept_states:
+            chosen &= snapshots.c.kind != KEPT_STATE
         oldest = select(snapshots).where(chosen).order_by(snapshots.c.created_at, snapshots.c.id)
         found += [Snapshot(**row._mapping) for row in tx.connection.execute(oldest)]
+    return found
+
+
+def reported_states(tx: Tx, rows: Collection[Snapshot]) -> dict[str, KeptState]:
+    """Return, by the id of its row, what the task of each kept state has reported about it."""
+    wanted = {(row.operation_id, row.name): row.id for row in rows if row.kind == KEPT_STATE and row.operation_id}
+    found = {}
+    for chunk in chunks(sorted({order_id for order_id, _ in wanted})):
+        query = select(operations.c.id, operations.c.result, patch_reports.c.body).where(operations.c.id.in_(chunk))
+        query = query.outerjoin_from(operations, patch_reports, patch_reports.c.operation_id == operations.c.id)
+        for order_id, result, report in tx.connection.execute(query):
+            for state in msgspec.convert((report or result or {}).get("kept_states", []), list[KeptState]):
+                if key := wanted.get((order_id, state.name)):
+                    found[key] = state
     return found
 
 
@@ -188,10 +214,10 @@ def section_facts(tx: Tx, scopes: Collection[str], section: str) -> dict[tuple[s
 
 
 def find_creating_patch(tx: Tx, order_id: str, team_id: str, vmid: int) -> CreatingPatch | None:
-    """Find the patch of this team's guest that a snapshot names as its creator."""
+    """Find the patch or rollback of this team's guest that a snapshot names as its creator."""
     chosen = (operations.c.id == order_id) & (operations.c.team_id == team_id) & (operations.c.vmid == vmid)
     columns = (operations.c.id, operations.c.agent_id, operations.c.status)
-    row = tx.connection.execute(select(*columns).where(chosen & (operations.c.kind == "patch"))).first()
+    row = tx.connection.execute(select(*columns).where(chosen & operations.c.kind.in_(("patch", "rollback")))).first()
     return None if row is None else CreatingPatch(**row._mapping)
 
 

@@ -18,6 +18,7 @@ from nanny_ops.control.patching.failure import searches, story
 from nanny_ops.control.patching.failure.failure_history import name_of
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.protocol.kept_state import DAYS
 from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.logic.remedy import lacks_protection
 from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, Loss
@@ -224,6 +225,7 @@ def _unprotected(names: list[str]) -> Loss:
 
 
 def _rolled_back(name: str, snapshot: str) -> Loss:
-    return Loss(
-        code="data", text=f"All data that {name} has written since {snapshot} is discarded.", names=[name], final=True
+    text = (
+        f"All data that {name} has written since {snapshot} is discarded; its files can be recovered for {DAYS} days."
     )
+    return Loss(code="data", text=text, names=[name], final=True)

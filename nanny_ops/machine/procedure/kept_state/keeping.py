@@ -37,7 +37,7 @@ def keep(keeper: Keeper, plan: Plan, before: Change) -> KeptState:
     """
     at, pve = datetime.fromtimestamp(keeper.now, UTC), keeper.site.pve
     suffix = STREAM if plan.method == "stream" else BIND if plan.skips_mounts else ""
-    label = f"{PREFIX}{KEPT}{at:%Y%m%d%H%M%S}-{int(pve.pace.random() * 65536) % 65536:04x}{suffix}"
+    label = f"{KEPT}{at:%Y%m%d%H%M%S}-{int(pve.pace.random() * 65536) % 65536:04x}{suffix}"
     try:
         name = _back_up(keeper, plan, before) if plan.method == "backup" else _save(keeper, plan, label, before)
         state = KeptState(

@@ -1,7 +1,7 @@
 """Choose how the state of a guest is kept, without changing anything."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from nanny_ops.errors import ProxmoxError, StateNotKept
@@ -76,13 +76,26 @@ def choose(site: Site) -> Plan:
     if detached := sorted(set(of_base.values()) - set(volumes.values())):
         raise _not_kept(f"The rollback would also change {first_of(detached, 3)}, which is no longer attached.")
     if not why:
-        skips = can_skip_mounts(conf) and (skips_mounts(site.base) or (site.may_skip_mounts and bool(site.base)))
+        skips = can_skip_mounts(conf) and (skips_mounts(site.base) or site.may_skip_mounts)
         if skips or snapshot.possible(api, guest):
             return Plan(method="snapshot", guest=guest, volumes=volumes, storages=storages, skips_mounts=skips)
         why = "A storage of the guest does not support snapshots."
     if obstacle := why_no_backup(conf, site.backup_storage) or _lack_of_room(site, guest):
         raise _not_kept(f"{why} {obstacle}")
     return Plan(method="backup", guest=guest, volumes=volumes, storages=storages, backup_storage=site.backup_storage)
+
+
+def choose_before_downgrade(site: Site) -> Plan:
+    """Return as :func:`choose`, or else a snapshot that prevents the rollback, for which no state could be kept anyway.
+
+    Raises as :func:`choose`.
+    """
+    try:
+        return choose(site)
+    except StateNotKept:
+        if not site.base:
+            raise
+    return choose(replace(site, base="", may_skip_mounts=site.may_skip_mounts or skips_mounts(site.base)))
 
 
 def _not_kept(why: str) -> StateNotKept:

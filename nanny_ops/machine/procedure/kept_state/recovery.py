@@ -12,6 +12,7 @@ from typing import Any
 from nanny_ops.machine.procedure.kept_state.method import Plan
 from nanny_ops.machine.proxmox.zfs_stream import Source
 from nanny_ops.protocol.kept_state import MAX_COMMAND, KeptState
+from nanny_ops.protocol.snapshot import removal_command
 from nanny_ops.protocol.text.printed_command import join, quote
 
 #: These disks of a VM have no file system.
@@ -45,9 +46,20 @@ def with_commands(state: KeptState, plan: Plan, label: str) -> KeptState:
         opening += mounts
         closing += [command for access in found.values() for command in access.closing]
     lines = " && ".join([f"mkdir -m 700 {folder}", *opening]), " && ".join(closing)
-    if max(map(len, lines)) > MAX_COMMAND:  # a command must never be cut
+    if len(removal := _removal(state, plan)) <= MAX_COMMAND:  # a command must never be cut
+        state = replace(state, remove_command=removal)
+    if max(map(len, lines)) > MAX_COMMAND:
         return state
     return replace(state, open_command=lines[0], close_command=lines[1], folder=folder)
+
+
+def _removal(state: KeptState, plan: Plan) -> str:
+    if plan.method == "stream":
+        return join(["rm", "-r", *sorted({str(source.folder(state.name)) for source in plan.sources.values()})])
+    if plan.method == "snapshot":
+        return removal_command(plan.guest.program, plan.guest.vmid, state.name)
+    path = quote(f"/nodes/{plan.guest.node}/storage/{plan.backup_storage}/content/{state.name}")
+    return f"pvesh set {path} --protected 0 && pvesh delete {path}"
 
 
 def _of_container(found: Mapping[str, _Access], folder: str) -> tuple[list[str], list[str]]:

@@ -27,7 +27,7 @@ def find(pve: PveGuest, root: RootApi, files: Pmxcfs, name: str) -> Sharing:
     guest, users, stopped = pve.find(), Users(), set()
     volumes = volumes_of(pve.api.get(f"{guest.path}/snapshot/{name}/config") or {}).values()
     storages = snapshot.storage_options(pve.api)
-    is_local = all(_is_local(storages.get(volume.partition(":")[0], {})) for volume in volumes)
+    is_local = all(storages.get(volume.partition(":")[0], {}).get("type") in shared_volume.LOCAL for volume in volumes)
     # A token lists only the guests that it may see, and root's list costs a second.
     for row in (root if files.node() else pve.api).get("cluster/resources", type="vm"):
         if int(row["vmid"]) == guest.vmid or (is_local and row["node"] != guest.node):
@@ -41,10 +41,6 @@ def find(pve: PveGuest, root: RootApi, files: Pmxcfs, name: str) -> Sharing:
         users.add_path(f"the storage {storage}", str(options.get("path") or ""))
     shared = users.beside("", volumes)
     return Sharing(shared_volume.describe(shared), any(set(names) - stopped for names in shared.values()))
-
-
-def _is_local(storage: Mapping[str, Any]) -> bool:
-    return storage.get("type") in ("zfspool", "lvmthin", "btrfs")
 
 
 def _config(pve: PveGuest, root: RootApi, files: Pmxcfs, row: Mapping[str, Any]) -> Mapping[str, Any]:

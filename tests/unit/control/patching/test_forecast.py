@@ -16,6 +16,7 @@ from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.patching import forecast
 from nanny_ops.control.patching.forecast import BACKUP_INSTEAD
 from nanny_ops.control.patching.forecast_protection import NOT_PATCHED, UNPROTECTED
+from nanny_ops.control.patching.forecast_rollback import NO_ROLLBACK
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.scripts import scripts
@@ -62,8 +63,8 @@ def node(night: ScheduledFleet) -> ScheduledFleet:
         )
     ]
     night.database.write_now(lambda tx: storage_store.put(tx, rows, []))
-    for name in ("web1", "web2"):
-        night.report(name, body=ROOT)
+    night.report("web1", body=ROOT)
+    night.report("web2", body={"rootfs": "pool:subvol-101-disk-0"})
     set_up(night)
     tell(night)
     return night
@@ -273,16 +274,36 @@ def test_the_forecast_knows_the_metadata_of_a_thin_pool(node: ScheduledFleet, us
 def test_the_forecast_warns_of_a_tool_whose_zfs_snapshots_would_prevent_the_rollback(node: ScheduledFleet) -> None:
     set_up(node, {"storage": "pool", "type": "zfspool", "sparse": 1}, zfs_snapshot_series={"100": ["autosnap_*"]})
     for name in ("web1", "web2"):
-        make_vm(node, name, "pool:vm-disk-0,size=6G")
+        make_vm(node, name, f"pool:vm-{name}-disk-0,size=6G")
     node.add(policy=PREFER)
     (warning,) = warnings(node)
     assert warning.startswith("web1: Another tool takes ZFS snapshots of the guest's disks (autosnap_*). Any newer")
 
 
+@pytest.mark.parametrize("source", ["pool:subvol-100-disk-0", "/pool/subvol-100-disk-0/photos"])
+def test_the_plan_names_a_volume_that_another_guest_uses(node: ScheduledFleet, source: str) -> None:
+    node.report("web2", body={"rootfs": "pool:subvol-101-disk-0", "mp0": f"{source},mp=/data"})
+    warning = planned(node, policy=PREFER).warning
+    assert warning == f"A rollback would also discard data of web2 (101) on pool:subvol-100-disk-0. {NO_ROLLBACK}"
+    assert not planned(node, policy=PREFER | {"rollback": "never"}).warning
+
+
+@pytest.mark.parametrize(
+    ("option", "terms", "says"),
+    [("", INSTEAD, "would lack mp0"), (",backup=1", PREFER, "No storage"), (",backup=1", INSTEAD, "")],
+)
+def test_the_plan_names_a_guest_whose_state_cannot_be_kept(
+    node: ScheduledFleet, option: str, terms: dict[str, Any], says: str
+) -> None:
+    node.report("web1", body=ROOT | {"mp0": f"nas:100/vm-100-disk-0.qcow2,mp=/data{option}"})
+    warning = planned(node, policy={"backup_storage": ""} | terms).warning
+    assert (says in warning, warning.endswith(NO_ROLLBACK)) == (True, bool(says))
+
+
 def test_the_snapshots_of_the_other_guests_count_on_a_thick_pool(node: ScheduledFleet) -> None:
     set_up(node, {"storage": "pool", "type": "zfspool"})
     for name in ("web1", "web2"):
-        make_vm(node, name, "pool:vm-disk-0,size=600G")
+        make_vm(node, name, f"pool:vm-{name}-disk-0,size=600G")
     node.add(policy=PREFER)
     assert warnings(node) == [
         "web2: The snapshots of the other guests may leave no space for this guest's snapshot on pool of pve1."

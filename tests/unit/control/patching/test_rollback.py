@@ -53,6 +53,24 @@ def test_rollback_resets_the_update_status_to_unknown(fleet: TestClient, preview
     assert (updates(), fleet.get(preview.removesuffix("/rollback")).json()["state"]) == ("unknown", "rolled_back")
 
 
+@pytest.mark.safeguard
+@pytest.mark.parametrize("outcome", ["ok", "rollback_failed", "blocked"])
+def test_the_kept_state_is_listed_with_its_commands(
+    fleet: TestClient, preview: str, now: datetime, outcome: str
+) -> None:
+    state = {"name": "nanny-kept-1", "method": "snapshot", "before": "rollback", "made_at": stamp(now)}
+    result = {"outcome": outcome, "kept_states": [state | {"open_command": "mount <kept>"}]}
+    assert fleet.post(
+        f"/api/orders/{fleet.post('/api/orders', json=ORDER).json()['id']}/result", json=result
+    ).is_success
+    (row,) = fleet.get("/api/snapshots?kind=kept_state").json()["items"]
+    assert (row["recovery"]["open_command"], row["expires_at"]) == ("mount <kept>", stamp(now + timedelta(days=14)))
+    assert "is a kept state" in fleet.post("/api/orders", json=ORDER | {"snapshot": "nanny-kept-1"}).text
+    page = sign_in_as(fleet, "operator").get("/console/guests/guest-100").text
+    assert "<pre>mount &lt;kept&gt;</pre>" in page
+    assert f"{row['id']}/rollback" not in page
+
+
 @pytest.mark.parametrize(("outcome", "reopened"), [("ok", ["CVE-2099-0002"]), ("blocked", [])])
 def test_rollback_reopens_cves_fixed_since_the_snapshot(
     fleet: TestClient, preview: str, now: datetime, outcome: str, reopened: list[str]
@@ -104,7 +122,10 @@ def test_newer_snapshots_on_zfs_or_a_volume_chain_are_named(
     chain = {"storage_setups": [{"name": "tank", "type": "lvm", "volume_chain": True}] if kind == "lvm" else None}
     node = proxmox_store.Node("n", TEAM, "c1", "c1", "pve1", "", 1, "9.0", chain, "a1", now, now)
     change(fleet, lambda tx: proxmox_store.put(tx, node, known=False))
-    assert ["First remove mine in" in text for text in fleet.get(preview).json()["warnings"]] == [True] * warnings
+    said = fleet.get(preview).json()["warnings"]
+    assert sum("First remove mine in" in text for text in said) == warnings
+    assert [text for text in said if "First remove" not in text and "cannot be kept" not in text] == []
+    assert any("cannot be kept" in text for text in said) is (kind == "lvm"), "a volume chain needs a backup storage"
 
 
 def test_a_tool_that_makes_zfs_snapshots_is_named(fleet: TestClient, preview: str, now: datetime) -> None:
@@ -150,7 +171,7 @@ def test_the_console_says_what_is_lost_and_orders_once(fleet: TestClient, consol
     page = preview.replace("/api/", "/console/")
     assert f'href="{page}"' in console.get("/console/guests/guest-100").text
     text = html.unescape(console.get(page).text)
-    assert [words for words in ("permanently lost", "started again", "locked (backup)") if words not in text] == []
+    assert [words for words in ("kept for 14 days", "started again", "locked (backup)") if words not in text] == []
     assert "Roll back and discard" not in sign_in_as(fleet, "viewer").get(page).text
     for _ in range(2):
         answer = submit(console, page, "/console/rollbacks", agent_id="a1", vmid="100", snapshot="nanny-1", key="k")
