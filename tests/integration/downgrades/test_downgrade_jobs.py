@@ -17,13 +17,15 @@ from nanny_ops.machine.targets.target import Lxc
 from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.remedies import Undo
 from tests.integration.applications.patching import Node
 from tests.machines.server_guest import DEADLINE, FUNCTIONS
 from tests.support.containers import need_real_containers
 
 pytestmark = pytest.mark.lxc
 
-CAREFUL = Plan(probes=[Probe(kind="services")], undo_losses=True, save_packages=True, auto_downgrade=True)
+CAREFUL = Plan(probes=[Probe(kind="services")], undo_losses=True, save_packages=True)
+PROTECTED = replace(CAREFUL, protect="require-snapshot")
 #: Each takes a version and a line of Python: the shop runs that at its start, and the library at each sale.
 PACKAGES = r"""
 shop() {
@@ -86,10 +88,10 @@ def node(tmp_path: Path) -> Iterator[Node]:
         yield Node(guest, tmp_path / "jobs")
 
 
-def run(node: Node, plan: Plan | None) -> JobResult:
+def run(node: Node, plan: Plan | None, job_id: str = "") -> JobResult:
     """Run the shipped script; without a plan as a dry run."""
     job = ScriptJob(
-        job_id=f"op-{os.urandom(4).hex()}",
+        job_id=job_id or f"op-{os.urandom(4).hex()}",
         vmid=node.guest.vmid,
         script=shipped.content("apt"),
         sha256=shipped.digests()["apt"],
@@ -110,18 +112,59 @@ def recent(result: JobResult) -> list[str]:
     return sorted(update.source for update in result.report.recent_updates)
 
 
-def test_a_broken_guest_without_a_snapshot_loses_only_the_guilty_update(node: Node) -> None:
+def both_rounds_repair_the_guest_and_a_search_can_follow(node: Node) -> None:
     # The library fails without a word, so the shop's own update is the first suspect.
-    node.guest.sh("shop 1.0-1+lab1 pass; offer; till 1.0-1+lab1 'os._exit(1)'; offer; publish")
-    result = run(node, CAREFUL)
+    node.guest.sh('shop 1.0-1+lab1 \'open("/srv/shop/sales", "a").write("sold ")\'; offer')
+    node.guest.sh("till 1.0-1+lab1 'os._exit(1)'; offer; publish")
+    result = run(node, PROTECTED)
     assert (result.outcome, result.report.end) == ("ok", "downgraded"), result.reason
-    assert node.guest.state() == ["1.0-1", "1.0-1+lab1", "active"]
+    assert node.guest.state() == ["1.0-1", "1.0-1", "active"]
     assert result.report.watch.result == "healthy", result.reason
     assert [one.name for one in result.report.losses()] == ["shop.service"]
-    assert [one.name for one in result.packages] == ["shop"]
-    assert [(one.name, one.why) for one in result.report.left] == [("python3-till", "downgraded")]
-    assert [(one.name, one.why) for one in result.report.suspects] == [("python3-till", "downgraded")]
-    assert recent(result) == ["shop"]
+    assert (result.packages, recent(result), result.report.rolled_back) == ([], [], None)
+    assert [(one.name, one.why) for one in result.report.suspects] == [
+        ("shop", "downgraded"),
+        ("python3-till", "downgraded"),
+    ]
+    remedies = result.report.remedies
+    assert (remedies.last, remedies.migration, remedies.compared_files, remedies.smaller_files) == ("bisect", "", 1, [])
+    assert [(one.before, one.method) for one in result.report.kept_states] == [("downgrade", "snapshot")]
+    assert node.guest.sh("cat /srv/shop/sales").split()[:3] == ["format", "1", "sold"]
+    step(node, restore="shop")
+    assert node.guest.state() == ["1.0-1", "1.0-1+lab1", "active"]
+
+
+def a_later_failure_is_undone_by_a_task_of_its_own(node: Node) -> None:
+    node.guest.sh("""till 1.0-1+lab2 'assert not os.path.exists("/srv/monday")'; offer; publish""")
+    assert run(node, PROTECTED, "op-patch").report.end == "done"
+    undo = replace(CAREFUL, undo=Undo(patch_id="op-patch"))
+    assert run(node, undo).report.end == "done"
+    node.guest.sh("echo sold >/srv/monday; within 90 systemctl is-failed shop")
+    result = run(node, undo)
+    assert (result.outcome, result.report.end, result.report.remedies.last) == ("ok", "downgraded", "none"), (
+        result.reason
+    )
+    assert [(one.name, one.action, one.version) for one in result.packages] == [("python3-till", "downgrade", "1.0-1")]
+    assert node.guest.state() == ["1.0-1", "1.0-1+lab1", "active"]
+
+
+def an_update_that_converts_data_is_rolled_back_instead(node: Node) -> None:
+    node.guest.sh("""shop 1.0-1+lab3 'os.system("sed -i s/1/2/ /srv/shop/sales"); exit(1)'; offer""")
+    node.guest.sh("till 1.0-1+lab3 pass; offer; publish")
+    result = run(node, PROTECTED)
+    remedies = result.report.remedies
+    assert (result.outcome, remedies.tried, remedies.reason) == ("rolled_back", ["roll_back"], "migrated"), (
+        result.reason
+    )
+    assert (remedies.migration[:16], remedies.reversible) == ("/srv/shop/sales ", ["python3-till"])
+    assert node.guest.sh("head -n 1 /srv/shop/sales") == "format 1"
+
+
+def test_a_broken_guest_is_repaired_and_keeps_its_data(node: Node) -> None:
+    node.guest.sh("mkdir /srv/shop; echo format 1 >/srv/shop/sales")
+    both_rounds_repair_the_guest_and_a_search_can_follow(node)
+    a_later_failure_is_undone_by_a_task_of_its_own(node)
+    an_update_that_converts_data_is_rolled_back_instead(node)
 
 
 def a_failed_service_is_back_with_its_data_and_no_job_has_run(node: Node) -> None:

@@ -37,6 +37,7 @@ from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.remedies import Undo
 from nanny_ops.protocol.repair_wait import MAX_SECONDS
 from nanny_ops.protocol.signature import encode
 from nanny_ops.protocol.updater import UpdaterPlan
@@ -411,13 +412,11 @@ def test_a_rehearsal_needs_its_own_key_in_the_policy(tmp_path: Path) -> None:
     assert "not rehearsed" in refused(make(tmp_path, "rehearsals = true"), replace(JOB, plan=job.plan))[1]
 
 
-def test_a_try_on_a_clone_is_only_a_rehearsal(tmp_path: Path) -> None:
-    plan, allowing = Plan(rehearse=True, clone_only=True), make(tmp_path, "rehearsals = true")
-    job = replace(APPLY, vmid=101, plan=plan)
+def test_a_task_that_undoes_a_patch_does_nothing_else(tmp_path: Path) -> None:
+    allowing, job = make(tmp_path, WIDE), replace(APPLY, vmid=101, plan=UNDO)
     assert allowing.authorize(job) == job
-    for other in (replace(plan, rehearse=False), replace(plan, protect="require-backup")):
-        assert "A test installation on a clone" in refused(allowing, replace(job, plan=other))[1]
-    assert "does not allow rehearsals" in refused(make(tmp_path, "# all patches"), job)[1]
+    for more in ({"rehearse": True}, {"protect": "require-backup"}, {"hooks": [PRE_HOOK]}):
+        assert "undoes a patch" in refused(allowing, replace(job, plan=replace(UNDO, **more)))[1]
 
 
 def upgrade_job(script: bytes, *hooks: HookScript) -> ScriptJob:
@@ -466,7 +465,7 @@ GO_BACK = RollbackJob(
 OURS = Doomed(name="nanny-1", operation_id="op-1")
 REMOVE = PruneJob(job_id="p", vmid=101, snapshots=[OURS] * prune.MAX_SNAPSHOTS, timeout_seconds=prune.MAX_TIMEOUT)
 WITH_UPDATERS = replace(APPLY, vmid=101, plan=Plan(), updaters=UpdaterPlan(run=True))
-ON_CLONE = Plan(rehearse=True, clone_only=True)
+UNDO = Plan(undo=Undo(patch_id="op-0"))
 PRE_HOOK = HookScript(stage="pre", script_id="s-1", script=SCRIPT, sha256=JOB.sha256, signatures=JOB.signatures)
 NEXT_RELEASE = replace(
     APPLY,
@@ -503,11 +502,11 @@ def test_a_host_that_is_read_only_is_not_rebooted(tmp_path: Path) -> None:
         (REMOVE, {"snapshots": [OURS, *REMOVE.snapshots]}),
         (REMOVE, {"timeout_seconds": prune.MAX_TIMEOUT + 1}),
         (WITH_UPDATERS, {"plan": None}),
-        (WITH_UPDATERS, {"plan": ON_CLONE}),
+        (WITH_UPDATERS, {"plan": UNDO}),
         (WITH_UPDATERS, {"dry_run": True, "argv": ["--dry-run"]}),
         (NEXT_RELEASE, {"updaters": UpdaterPlan(run=True)}),
-        (NEXT_RELEASE, {"plan": replace(ON_CLONE, release_upgrade=ReleaseUpgrade())}),
-        (replace(APPLY, vmid=101, plan=ON_CLONE), {"plan": replace(ON_CLONE, hooks=[PRE_HOOK])}),
+        (NEXT_RELEASE, {"plan": replace(UNDO, release_upgrade=ReleaseUpgrade())}),
+        (replace(APPLY, vmid=101, plan=UNDO), {"plan": replace(UNDO, hooks=[PRE_HOOK])}),
         (replace(APPLY, vmid=101, images=ImagePlan()), {"images": ImagePlan(update=True)}),
     ],
 )
@@ -545,7 +544,7 @@ OTHER_CHANGES = {
     "images": replace(APPLY, vmid=101, plan=Plan(), images=ImagePlan(update=True)),
     "downgrade": replace(APPLY, vmid=101, plan=Plan(downgrade=Downgrade(packages=["nginx"]))),
     "rehearsal": replace(APPLY, vmid=101, plan=Plan(rehearse=True)),
-    "try on a clone": replace(APPLY, vmid=101, plan=ON_CLONE),
+    "try on a clone": replace(APPLY, vmid=101, plan=UNDO),
     "reboot": RebootJob(job_id="r", vmid=101, reason="", timeout_seconds=300),
     "forced reboot": RebootJob(job_id="r", vmid=101, reason="", timeout_seconds=300, force=True),
     "restart": RestartJob(job_id="r", vmid=101, unit="app.service", timeout_seconds=60),
@@ -579,7 +578,7 @@ def test_every_hook_of_an_order_must_be_a_listed_script(tmp_path: Path, job: Scr
 
 @pytest.mark.parametrize(
     "job",
-    [replace(APPLY, vmid=101, plan=ON_CLONE), replace(NEXT_RELEASE, plan=replace(NEXT_RELEASE.plan, rehearse=True))],
+    [replace(APPLY, vmid=101, plan=UNDO), replace(NEXT_RELEASE, plan=replace(NEXT_RELEASE.plan, rehearse=True))],
     ids=["try on a clone", "release upgrade"],
 )
 def test_no_kind_of_order_gets_a_clone_unless_the_policy_allows_rehearsals(tmp_path: Path, job: ScriptJob) -> None:

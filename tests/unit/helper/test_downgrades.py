@@ -14,12 +14,13 @@ from nanny_ops.protocol.agents.policy import PolicyReport, refuses_downgrade
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.remedies import Undo
 from nanny_ops.protocol.updater import UpdaterPlan
 from tests.unit.helper.test_authorizer import KEYS, make, refused
 from tests.unit.helper.test_own_scripts import APT, STRICT, TRUSTED
 
 pytestmark = pytest.mark.safeguard
-SAVES = Plan(save_packages=True, auto_downgrade=True)
+SAVES = Plan(save_packages=True)
 ORDER = replace(APT, plan=replace(SAVES, downgrade=Downgrade(packages=["nginx"])))
 
 
@@ -52,6 +53,14 @@ def test_a_policy_without_downgrades_also_stops_the_automatic_one(tmp_path: Path
     assert make(tmp_path, STRICT + "downgrades = false", TRUSTED).authorize(job).plan == Plan()
 
 
+@pytest.mark.parametrize(
+    ("rules", "may_downgrade"), [("", True), ("downgrades = false", False), ("ordered_rollbacks = false", False)]
+)
+def test_a_later_task_downgrades_only_where_an_order_may(tmp_path: Path, rules: str, may_downgrade: bool) -> None:
+    job = replace(APT, vmid=101, plan=replace(SAVES, undo=Undo(patch_id="op-0")))
+    assert make(tmp_path, STRICT + rules, TRUSTED).authorize(job).plan.save_packages is may_downgrade
+
+
 @pytest.mark.parametrize("argument", ["--downgrade=nginx=2=1=" + "0" * 64, "--save-packages"])
 def test_arguments_cannot_bypass_the_record_where_any_are_allowed(tmp_path: Path, argument: str) -> None:
     authorizer = make(tmp_path, 'own_scripts = ["guests"]', TRUSTED)
@@ -79,7 +88,7 @@ def test_a_downgrade_is_refused_if_it_would_change_anything_else(fields: dict[st
 @pytest.mark.parametrize(("upgrade", "saves"), [(None, True), (ReleaseUpgrade(), False)])
 def test_a_patch_saves_packages_but_a_release_upgrade_does_not(upgrade: ReleaseUpgrade | None, saves: bool) -> None:
     plan = downgrade.bounded(replace(APT, plan=replace(SAVES, release_upgrade=upgrade)), Policy()).plan
-    assert (plan.save_packages, plan.auto_downgrade) == (saves, saves)
+    assert plan.save_packages is saves
 
 
 @pytest.mark.parametrize("limit", [{"scripts": []}, {"signatures": "offline"}, {"threshold": 2}])

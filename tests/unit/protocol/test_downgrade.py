@@ -1,5 +1,6 @@
 """The rule for which update may go back."""
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -83,23 +84,48 @@ def test_any_package_of_any_update_with_that_name_can_refuse_it(second: RecentUp
     assert second.is_vendor_release is (code == "vendor")
 
 
+def rounds(suspects: str, updates: list[RecentUpdate]) -> list[str]:
+    found = unattended(suspects.split(), updates, NOW)
+    return [" ".join(one.source for one in some) for some in (found.suspects, found.others)]
+
+
 @pytest.mark.parametrize(
-    ("suspects", "sources", "why"),
+    ("suspects", "first", "second", "why"),
     [
-        ("b a-lib a", "b a", ""),
-        ("d c b a", "d c b", ""),
-        ("a db b", "a", "db was not downgraded. db 2 counts as a vendor's release, and may have migrated its data."),
-        ("vim a", "", "vim was not downgraded. It is not saved."),
-        ("", "", "Nothing was downgraded, since no update is a likely cause."),
+        ("b a-lib a", "b a", "c", ""),
+        ("a db b", "a b", "c", ""),
+        (
+            "db b",
+            "",
+            "b a c",
+            "db was not downgraded. db 2 counts as a vendor's release, and may have migrated its data.",
+        ),
+        ("vim a", "", "a b c", "vim was not downgraded. It is not saved."),
+        ("", "", "a b c", ""),
     ],
 )
-def test_the_night_tries_three_sources_at_most_and_none_behind_a_refused_one(
-    suspects: str, sources: str, why: str
+def test_the_suspects_get_a_round_of_their_own_unless_the_likeliest_must_stay(
+    suspects: str, first: str, second: str, why: str
 ) -> None:
-    updates = [*(update(f"{name}=1=2", f"{name}-lib=1=2") for name in "abcd"), update("db=1=2", is_vendors=True)]
-    assert unattended(suspects.split(), updates, NOW) == (sources.split(), why)
+    updates = [*(update(f"{name}=1=2", f"{name}-lib=1=2") for name in "abc"), update("db=1=2", is_vendors=True)]
+    assert rounds(suspects, updates) == [first, second]
+    assert unattended(suspects.split(), updates, NOW).refusal == why
 
 
-@pytest.mark.parametrize(("suspects", "sources"), [([], ["app"]), (["vim"], [])])
-def test_the_only_update_is_tried_unless_something_else_is_suspected(suspects: list[str], sources: list[str]) -> None:
-    assert unattended(suspects, [update("app=1=2")], NOW)[0] == sources
+def test_an_update_goes_back_with_those_that_need_it_and_stays_with_them() -> None:
+    lib, app, other = update("lib=1=2"), replace(update("app=1=2"), needs=["lib"]), update("other=1=2")
+    assert rounds("lib", [lib, app, other]) == ["lib app", "other"]
+    assert rounds("lib", [lib, replace(app, migration="A sign."), other]) == ["", "other"]
+
+
+@pytest.mark.parametrize(("suspects", "forbids_all"), [("db app", True), ("app db", False), ("", False)])
+def test_an_update_with_a_sign_of_migration_stays_and_as_the_likeliest_forbids_all_downgrades(
+    suspects: str, forbids_all: bool
+) -> None:
+    found = unattended(suspects.split(), [update("app=1=2"), replace(update("db=1=2"), migration="A sign.")], NOW)
+    assert [one.source for one in (*found.suspects, *found.others)] == ["app"]
+    assert (found.migration, found.has_migrated) == ("A sign.", forbids_all)
+
+
+def test_the_only_update_is_the_suspect_unless_something_else_is() -> None:
+    assert [rounds(suspects, [update("app=1=2")]) for suspects in ("", "vim")] == [["app", ""], ["", "app"]]

@@ -415,15 +415,13 @@ def test_a_host_gets_its_packages_and_no_updater(bench: Bench) -> None:
     assert bench.machine.started[0].updaters is None
 
 
-def test_a_try_comes_as_a_dry_run_and_needs_the_permissions_of_a_rehearsed_patch(bench: Bench) -> None:
-    order = {"mode": "dry-run", "clone_only": True, "lxc_id": "lxc-100", "vmid": "100"}
-    assert bench.refusal(**order) is Outcome.REFUSED
-    bench.policy = with_own_scripts(rehearsals=True, modes=frozenset({"dry-run"}))
-    assert bench.refusal(**order) is Outcome.REFUSED
-    bench.policy = with_own_scripts(rehearsals=True)
-    bench.run(**order)
-    job = bench.machine.started[0]
-    assert (job.dry_run, job.argv, job.plan.rehearse, job.plan.clone_only) == (False, [], True, True)
+def test_a_task_that_undoes_a_patch_has_no_dry_run_and_only_the_health_check(bench: Bench) -> None:
+    order = {"undo": {"patch_id": "op-0"}, "lxc_id": "lxc-100", "vmid": "100", "save_packages": True}
+    assert bench.refusal(**order, mode="dry-run") is Outcome.REFUSED
+    bench.run(**order, mode="apply", protect="require-snapshot", probes=[{"kind": "unit", "unit": "a.service"}])
+    plan = bench.machine.started[0].plan
+    assert (plan.undo.patch_id, plan.protect, plan.save_packages) == ("op-0", "none", True)
+    assert [probe.kind for probe in plan.probes] == ["services"]
 
 
 UPGRADE: dict[str, Any] = {"mode": "apply", "vmid": "100", "release_upgrade": {"to": "13"}}

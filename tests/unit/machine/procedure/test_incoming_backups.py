@@ -9,9 +9,7 @@ import pytest
 
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure import rollback
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import UNIT, Play
@@ -101,10 +99,10 @@ def test_a_backup_in_the_guest_itself_is_no_protection(tmp_path: Path, served: s
 
 
 @pytest.mark.parametrize(("served", "outcome"), [(("nfs",), Outcome.UNHEALTHY), ((), Outcome.ROLLED_BACK)])
-def test_it_keeps_only_the_downgrade_as_a_way_back(tmp_path: Path, served: tuple, outcome: Outcome) -> None:
-    play = job(tmp_path, served, probes=[UNIT], auto_downgrade=True, save_packages=True)
+def test_it_is_not_rolled_back(tmp_path: Path, served: tuple, outcome: Outcome) -> None:
+    play = job(tmp_path, served, probes=[UNIT], save_packages=True)
     play.target.works_with = ("1",)
     workflow = play.workflow()
     result = workflow.run()
     assert (result.outcome, "it serves the storage nfs" in result.reason) == (outcome, bool(served))
-    assert (rollback.ways_back(workflow.context) == [Way.DOWNGRADE]) == bool(served)
+    assert workflow.report(result).remedies.reason == ("shared_volume" if served else "no_downgrade")

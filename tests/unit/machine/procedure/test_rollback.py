@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 
@@ -12,6 +11,7 @@ from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.procedure import probe, protection, rollback
 from nanny_ops.machine.procedure.applications.update import RECREATE
 from nanny_ops.machine.procedure.job_facts import ProjectWork
+from nanny_ops.machine.procedure.remedies import decision
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import thin_pool
 from nanny_ops.machine.targets.script_run import RunResult
@@ -93,10 +93,10 @@ def test_a_guest_that_passes_no_probe_after_its_rollback_is_not_called_healthy(
 def test_rollback_needs_a_snapshot_and_a_plan_that_allows_it(tmp_path: Path) -> None:
     play = Play(tmp_path, PLAN)
     context = prepared(play)
-    assert rollback.possible(context)
+    assert decision.may_roll_back(context)
     context.plan = replace(PLAN, rollback="never")
-    assert not rollback.possible(context)
-    assert not rollback.possible(Play(tmp_path / "2", PLAN).context())
+    assert not decision.may_roll_back(context)
+    assert not decision.may_roll_back(Play(tmp_path / "2", PLAN).context())
 
 
 def pending(play: Play) -> list[int]:
@@ -274,11 +274,3 @@ def test_no_guest_is_stopped_that_ha_would_not_start_again(
     monkeypatch.setattr(play.node, "_managers", lambda: [*others, row])
     assert "HA is" in failure_of(prepared(play))
     assert changes(play) == []
-
-
-@pytest.mark.safeguard
-@pytest.mark.parametrize("state", ["running", "stopped", ""])
-def test_a_refused_rollback_counts_as_harmless_only_if_the_guest_is_known_to_run(tmp_path: Path, state: str) -> None:
-    context = Play(tmp_path).context()
-    context.pve = Mock(left_in=lambda: state)
-    assert rollback.has_changed_nothing(context) is (state == "running")

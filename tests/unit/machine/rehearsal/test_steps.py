@@ -118,20 +118,6 @@ def test_a_patch_that_breaks_the_clone_leaves_the_original_as_it_was(tmp_path: P
     assert (node.original.conf, node.original.snapshots, node.leftovers()) == (before, {}, [])
 
 
-@pytest.mark.parametrize(
-    ("offered", "shown", "lost"), [("2", "passed", []), ("broken", "broken", ["app.service"]), ("1", "none", [])]
-)
-def test_a_try_ends_with_what_its_clone_shows_and_installs_nothing_on_the_original(
-    tmp_path: Path, offered: str, shown: str, lost: list[str]
-) -> None:
-    node = RehearsalNode(tmp_path, offered=offered)
-    result = node.run(plan=Plan(rehearse=True, clone_only=True))
-    found = rehearsal_of(result)
-    assert (result.outcome, result.packages, found.result, found.lost) == ("nothing_to_do", [], shown, lost)
-    assert [arguments for vmid, arguments in node.scripts if vmid == VMID] == [["--download-only"]]
-    assert (node.disks.app[VMID], node.original.snapshots, node.leftovers()) == ("1", {}, [])
-
-
 def test_a_rolled_back_guest_names_its_loss_as_its_clone_does(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path, offered="broken")
     result = node.run(plan=Plan(protect="require-snapshot", probes=[Probe(kind="services")]))

@@ -1,18 +1,17 @@
-"""A job downgrades by itself only where nothing else is left."""
+"""A job downgrades a broken guest in two rounds, and rolls it back only as the last resort."""
 
 import errno
 from typing import Any
 
 import pytest
 
-from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.packages.note import Notes
-from nanny_ops.machine.procedure import rollback
 from nanny_ops.machine.procedure.applications import update
 from nanny_ops.machine.procedure.downgrade import automatic, reporting
 from nanny_ops.machine.procedure.health import baseline, sample
 from nanny_ops.machine.procedure.health import result as health_result
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.workflow import PUT_BACK_MARK
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
@@ -23,6 +22,13 @@ from tests.unit.machine.procedure.stage import UNIT, ended, hook
 
 pytestmark = pytest.mark.safeguard
 NIGHT = {"probes": [UNIT]}
+PROTECTED = NIGHT | {"protect": "require-snapshot"}
+
+
+def steps(guest: AptGuest) -> list[str]:
+    """Return the steps between the failed check and the end of the job."""
+    names = [step.name for step in guest.report.steps]
+    return names[names.index("probe") + 1 : names.index("restore")]
 
 
 def test_a_broken_guest_without_a_snapshot_is_downgraded_and_checked_again(guest: AptGuest) -> None:
@@ -34,13 +40,25 @@ def test_a_broken_guest_without_a_snapshot_is_downgraded_and_checked_again(guest
     assert [(probe.stage, probe.healthy) for probe in guest.report.probes] == [("before", True), ("after", True)]
 
 
+def test_a_guest_with_a_snapshot_is_downgraded_too_after_its_state_is_kept(guest: AptGuest) -> None:
+    result = guest.patch("3", **PROTECTED)
+    assert (result.end, guest.report.rolled_back, steps(guest)) == ("downgraded", None, ["keep-state", "downgrade"])
+    assert [(one.before, one.method) for one in guest.report.kept_states] == [("downgrade", "snapshot")]
+    assert (guest.report.remedies.last, guest.report.remedies.tried) == ("none", ["downgrade_suspects"])
+
+
 @pytest.mark.parametrize(
-    "terms",
-    [{"auto_downgrade": False}, {"save_packages": False}, {"rollback": "never"}, {"protect": "require-snapshot"}],
+    ("terms", "outcome", "reason"),
+    [
+        ({"save_packages": False}, "rolled_back", "no_downgrade"),
+        ({"save_packages": False, "was_rolled_back": True}, "unhealthy", "rolled_back_before"),
+        ({"rollback": "never"}, "unhealthy", "switched_off"),
+    ],
 )
-def test_nothing_is_downgraded_against_the_terms_or_beside_a_rollback(guest: AptGuest, terms: dict[str, Any]) -> None:
-    guest.patch("3", **NIGHT | terms)
-    assert "downgrade" not in [step.name for step in guest.report.steps]
+def test_nothing_is_downgraded_against_the_terms(
+    guest: AptGuest, terms: dict[str, Any], outcome: str, reason: str
+) -> None:
+    assert (guest.patch("3", **PROTECTED | terms).outcome, guest.report.remedies.reason) == (outcome, reason)
     assert guest.installations == ["3"]
 
 
@@ -90,16 +108,24 @@ def test_the_next_supervisor_finishes_a_downgrade_that_was_killed(guest: AptGues
     assert guest.version == "1"
 
 
-def test_a_guest_whose_rollback_is_refused_is_downgraded(guest: AptGuest) -> None:
-    def lose_snapshot() -> None:
-        if guest.installations:
-            guest.play.node.snapshots.clear()
+def test_a_guest_that_no_downgrade_repairs_is_rolled_back_once(two: AptGuest) -> None:
+    two.facts["suspects"] = [Suspect(name="app")]
+    two.results = {2: RunResult(Outcome.OK, "", ended(0, output())), 3: RunResult(Outcome.OK, "", ended(0, output()))}
+    assert two.patch("3", **PROTECTED).outcome == "rolled_back"
+    assert steps(two) == ["keep-state", "downgrade", "downgrade-others", "rollback"]
+    assert [one.before for one in two.report.kept_states] == ["downgrade", "rollback"]
+    assert (two.version, two.report.downgraded, two.report.remedies.reason) == ("1", [], "ineffective")
+    assert two.report.suspects == two.facts["suspects"]
 
-    guest.play.target.before = lose_snapshot
-    result = guest.patch("3", **NIGHT, protect="require-snapshot")
-    steps = {step.name: step.outcome for step in guest.report.steps}
-    assert (steps["rollback"], steps["downgrade"]) == ("failed", "ok")
-    assert (result.outcome, guest.report.end, guest.version) == ("ok", "downgraded", "1")
+
+def test_a_guest_that_its_update_has_stopped_is_rolled_back_at_once(guest: AptGuest) -> None:
+    def stop() -> None:
+        if guest.version == "3" and guest.workflow().context.journal.facts.breakdown:
+            guest.play.node.running = False
+
+    guest.play.target.before = stop
+    assert (guest.patch("3", **PROTECTED).outcome, guest.report.remedies.reason) == ("rolled_back", "not_running")
+    assert guest.installations == ["3"]
 
 
 def test_a_package_on_which_dpkg_has_failed_is_downgraded_and_the_patch_stays_failed(guest: AptGuest) -> None:
@@ -111,16 +137,16 @@ def test_a_package_on_which_dpkg_has_failed_is_downgraded_and_the_patch_stays_fa
 
 @pytest.fixture
 def two(guest: AptGuest) -> AptGuest:
-    """The guest with a second source, which is innocent and the first suspect."""
+    """The guest with a second source, which is innocent and the only suspect."""
     guest.versions.update({"tls": "2", "tls-lib": "2"})
-    guest.facts["suspects"] = [Suspect(name="tls-lib"), Suspect(name="app")]
+    guest.facts["suspects"] = [Suspect(name="tls-lib")]
     return guest
 
 
-def test_only_the_guilty_one_of_two_suspects_stays_downgraded_and_held(two: AptGuest) -> None:
-    two.facts["changed_packages"] = {"app": "3", "tls": "3"}
+def test_the_other_updates_stay_installed_if_the_suspect_is_guilty(two: AptGuest) -> None:
+    two.facts |= {"changed_packages": {"app": "3", "tls": "3"}, "suspects": [Suspect(name="app")]}
     assert two.patch("3", **NIGHT).end == "downgraded"
-    assert (two.versions, len(two.options)) == ({"app": "1", "tls": "3", "tls-lib": "3"}, 4)
+    assert (two.versions, len(two.options)) == ({"app": "1", "tls": "3", "tls-lib": "3"}, 2)
     assert [one.name for one in two.report.suspects] == ["app"]
     assert [one.source for one in two.report.recent_updates] == ["tls"]
     context = two.workflow().context
@@ -131,52 +157,63 @@ def test_only_the_guilty_one_of_two_suspects_stays_downgraded_and_held(two: AptG
     assert reporting.packages(context, [app, tls]) == [tls]
 
 
-def test_the_package_on_which_dpkg_has_failed_is_tried_before_the_suspects(two: AptGuest) -> None:
+def test_all_updates_are_downgraded_if_the_suspect_is_innocent_and_a_bisection_is_due(two: AptGuest) -> None:
+    assert two.patch("3", **PROTECTED).end == "downgraded"
+    assert (two.installations, two.versions["tls"], len(two.report.kept_states)) == (["3", "3", "1"], "2", 1)
+    assert (two.report.remedies.tried, two.report.remedies.last) == (
+        ["downgrade_suspects", "downgrade_others"],
+        "bisect",
+    )
+    assert [one.name for one in two.report.suspects] == ["tls-lib", "tls", "app"]
+
+
+def test_the_package_on_which_dpkg_has_failed_is_the_first_suspect(two: AptGuest) -> None:
     two.has_failing_postinst = True
     two.patch("3", **NIGHT)
     assert two.installations == ["3", "1"]
-    assert [one.source for one in two.report.downgraded] == ["app"]
+    assert [one.source for one in two.report.downgraded] == ["app", "tls"]
 
 
 @pytest.mark.parametrize(
     ("results", "app", "tls"),
     [
-        pytest.param({2: REFUSED}, "1", "3", id="the downgrade is refused"),
-        pytest.param({2: FAILED}, "3", "3", id="it fails"),
-        pytest.param({2: RunResult(Outcome.TARGET_LOST, "")}, "3", "3", id="it has no result"),
-        pytest.param({3: REFUSED}, "3", "2", id="the update does not come back"),
+        pytest.param({2: REFUSED}, "1", "2", id="the first round is refused"),
+        pytest.param({2: FAILED}, "1", "2", id="it fails"),
+        pytest.param({2: RunResult(Outcome.TARGET_LOST, "")}, "1", "2", id="it has no result"),
+        pytest.param({2: FAILED, 3: FAILED}, "3", "3", id="both fail"),
+        pytest.param({3: REFUSED}, "3", "3", id="the second is refused"),
+        pytest.param({3: REFUSED, 4: FAILED}, "3", "2", id="the update does not come back"),
     ],
 )
-def test_the_next_suspect_is_tried_only_if_the_first_is_as_the_patch_has_left_it(
+def test_the_report_names_what_is_downgraded_after_a_round_has_failed(
     two: AptGuest, results: dict[int, RunResult], app: str, tls: str
 ) -> None:
     two.results = results
     assert two.patch("3", **NIGHT).outcome == ("ok" if app == "1" else "unhealthy")
     assert (two.version, two.versions["tls"]) == (app, tls)
-    assert {one.source for one in two.report.recent_updates} == {
-        name for name in ("app", "tls") if two.versions[name] == "3"
-    }
+    installed = {name for name in ("app", "tls") if two.versions[name] == "3"}
+    assert {one.source for one in two.report.recent_updates} == installed
+    assert {one.source for one in two.report.downgraded} == {"app", "tls"} - installed
 
 
 def test_an_update_that_is_saved_only_in_part_is_not_installed_again_nor_called_guilty(two: AptGuest) -> None:
-    two.unsavable = {("tls-lib", "3")}
-    assert "could not be installed again" in two.patch("3", **NIGHT).reason
+    two.unsavable = {("tls-lib", "3"), ("app", "1")}
+    assert two.patch("3", **NIGHT).outcome == "unhealthy"
     assert ([one.source for one in two.report.downgraded], len(two.options)) == (["tls"], 2)
     assert two.report.suspects == two.facts["suspects"]
 
 
-@pytest.mark.parametrize(("seen", "suspects"), [("healthy", ["app"]), ("unknown", ["tls-lib", "app"])])
-def test_other_suspects_are_cleared_only_by_a_watch_that_has_seen_the_guest(
-    two: AptGuest, monkeypatch: pytest.MonkeyPatch, seen: str, suspects: list[str]
+def test_a_check_without_a_result_after_a_downgrade_leads_to_no_rollback_and_clears_nothing(
+    two: AptGuest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(health_result, "watch", lambda *_: Watch(result=seen) if two.version == "1" else None)
-    two.patch("3", **NIGHT)
-    assert [one.name for one in two.report.suspects] == suspects
+    monkeypatch.setattr(health_result, "watch", lambda *_: Watch(result="unknown") if two.version == "1" else None)
+    assert (two.patch("3", **PROTECTED).end, two.report.remedies.reason) == ("failed", "in_doubt")
+    assert (two.version, two.report.rolled_back, two.report.suspects) == ("1", None, two.facts["suspects"])
 
 
-def test_the_next_supervisor_repeats_no_try_that_has_ended(two: AptGuest) -> None:
+def test_the_next_supervisor_repeats_no_round_that_has_ended(two: AptGuest) -> None:
     def kill() -> None:
-        if len(two.options) == 4:
+        if len(two.options) == 3:
             two.play.target.before = lambda: None
             raise SystemExit
 
@@ -186,14 +223,14 @@ def test_the_next_supervisor_repeats_no_try_that_has_ended(two: AptGuest) -> Non
     two.workflow().context.journal.note(suspects=[])  # as a check that passes does
     for _ in range(2):
         assert two.workflow().resume().end == "downgraded"
-    assert [options[-1] for options in two.options[3:]] == ["--downgrade=app=3=1=app1"] * 2
+    assert ["--downgrade=app=3=1=app1" in options for options in two.options[1:]] == [False, True, True]
 
 
-def test_a_cancelled_job_installs_the_update_again_and_tries_no_further_suspect(
+def test_a_cancelled_job_installs_the_update_again_and_tries_no_further_remedy(
     two: AptGuest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(JobContext, "cancelled", property(lambda _: len(two.options) >= 3))
-    two.patch("3", **NIGHT)
+    monkeypatch.setattr(JobContext, "cancelled", property(lambda _: len(two.options) >= 2))
+    two.patch("3", **PROTECTED)
     assert (set(two.versions.values()), len(two.options)) == ({"3"}, 3)
 
 
@@ -211,8 +248,9 @@ def test_a_downgrade_restarts_what_is_lost_but_no_running_database_and_keeps_the
     monkeypatch.setattr(health_result, "changes", lambda *_: changes)
     guest.patch("3", **NIGHT)
     assert [option for option in guest.options[1] if not option.startswith("--save")] == [
-        "--restart-services",
         "--restart-except=mail*",
+        "--restart-services",
+        "--downgrade-step=",
         "--downgrade=app=3=1=app1",
         "--restart-also=mariadb.service,web.service",
     ]
@@ -234,25 +272,6 @@ def test_a_guest_that_fails_only_its_hook_is_not_downgraded(guest: AptGuest) -> 
     assert guest.installations == ["2"]
 
 
-@pytest.mark.parametrize(
-    ("facts", "is_running", "has_api", "is_unchanged"),
-    [
-        ({}, True, True, True),
-        ({}, False, True, False),
-        ({}, True, False, False),
-        ({"rolled_back": True}, True, True, False),
-        ({"rollback_task": "UPID"}, True, True, False),
-    ],
-)
-def test_a_failed_rollback_allows_a_downgrade_only_if_the_guest_runs_with_untouched_disks(
-    guest: AptGuest, facts: dict[str, Any], is_running: bool, has_api: bool, is_unchanged: bool
-) -> None:
-    guest.play.node.running, guest.play.api = is_running, has_api
-    context = guest.workflow().context
-    context.journal.note(**facts)
-    assert rollback.has_changed_nothing(context) is is_unchanged
-
-
 @pytest.mark.parametrize(("has_failed", "version"), [(False, "1"), (True, "3")])
 def test_a_guest_is_not_downgraded_if_one_of_its_images_has_failed_too(
     guest: AptGuest, monkeypatch: pytest.MonkeyPatch, has_failed: bool, version: str
@@ -262,7 +281,8 @@ def test_a_guest_is_not_downgraded_if_one_of_its_images_has_failed_too(
     assert guest.version == version
 
 
-def test_a_replacement_goes_back_and_forth_as_a_whole_but_only_its_upgrade_is_held(two: AptGuest) -> None:
+def test_a_replacement_goes_back_as_a_whole_but_only_its_upgrade_is_held(two: AptGuest) -> None:
+    two.facts["suspects"] = [Suspect(name="app")]
     two.versions.update({"tls-old": "1", "app-new": ""})
     two.patch("3", **NIGHT)
     assert two.versions == {"app": "1", "app-new": "", "tls": "3", "tls-lib": "3", "tls-old": ""}
@@ -298,25 +318,19 @@ def test_the_ends_of_the_logs_are_read_without_starting_anything(
 def test_a_guest_is_not_downgraded_if_the_journal_cannot_record_it(
     guest: AptGuest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def refuse(*_: Any, **__: Any) -> None:
-        raise OSError(errno.ENOSPC, "No space left on device")
+    note = Journal.note
 
-    guest.patch("3", probes=[UNIT])
-    context = guest.workflow().context
-    for method in ("begin", "note"):
-        monkeypatch.setattr(context.journal, method, refuse)
-    assert (automatic.mends(context, (guest.play.job_dir / "stdout").read_bytes()), guest.version) == (False, "3")
+    def refuse(journal: Journal, **facts: Any) -> None:
+        if facts.get("downgraded"):
+            raise OSError(errno.ENOSPC, "No space left on device")
+        note(journal, **facts)
+
+    monkeypatch.setattr(Journal, "note", refuse)
+    assert (guest.patch("3", **NIGHT).outcome, guest.installations) == ("unhealthy", ["3"])
+    assert [one.source for one in guest.report.recent_updates] == ["app"]
 
 
 def test_the_suspects_stay_if_no_downgrade_was_possible(two: AptGuest) -> None:
     two.why_not_saved = "no_room"
-    two.patch("3")
-    context = two.workflow().context
-    assert not automatic.mends(context, (two.play.job_dir / "stdout").read_bytes())
-    assert context.journal.facts.suspects == two.facts["suspects"]
-
-
-def test_changed_data_outside_the_snapshot_leaves_only_the_downgrade() -> None:
-    terms = Plan(auto_downgrade=True, save_packages=True)
-    assert way_back.of(terms, has_snapshot=True) == [Way.ROLLBACK, Way.DOWNGRADE]
-    assert way_back.of(terms, has_snapshot=True, has_outside_changes=True) == [Way.DOWNGRADE]
+    assert "there was not enough disk space" in two.patch("3", **NIGHT).reason
+    assert (two.installations, two.report.suspects) == (["3"], two.facts["suspects"])

@@ -120,7 +120,8 @@ def test_the_policy_must_allow_images_and_downgrades(guest: Guest, images: bool,
 def test_no_image_goes_back_unattended_or_is_in_the_record_of_older_agents(guest: Guest) -> None:
     context = guest.context()
     (update,) = image_saving.recent_updates(context)
-    assert downgrade.unattended([APP], [update], context.now())[0] == []
+    found = downgrade.unattended([APP], [update], context.now())
+    assert found.suspects == found.others == []
     assert Record.of(context).read() == []
 
 
