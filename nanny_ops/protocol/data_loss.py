@@ -1,6 +1,6 @@
 """The fields Data loss, Kept state and Recovery: which changes a rollback discarded, and where they still are."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
@@ -69,9 +69,9 @@ def part_of(record: ResultRecord) -> ResultRecord:
     )
 
 
-def kept(states: Sequence[KeptState], to_open: Collection[kept_state.Change] = ("rollback",)) -> ResultRecord:
-    """Return where some states are kept, and the commands for those from before the changes ``to_open``."""
-    commands = [line for one in states if one.before in to_open for line in _recovery(one)]
+def kept(states: Sequence[KeptState], *, before_downgrades: bool = False) -> ResultRecord:
+    """Return where some states are kept, and the commands for those from before a rollback, or else for all."""
+    commands = [line for one in states if before_downgrades or one.before == "rollback" for line in _recovery(one)]
     return result_record.of(kept_state=[_where(one) for one in states], recovery=commands)
 
 

@@ -137,8 +137,6 @@ class PatchRecord(PatchOptions):
     fixes: list[str] = field(default_factory=list)
     #: With ``restart_services``: those that an earlier patch broke; they are restarted even if they are not stale.
     restart_also: list[str] = field(default_factory=list)
-    #: Of a dry run: installs the updates on a clone, and reports how that has fared. The guest only downloads them.
-    clone_only: bool = False
     limit: VersionLimit | None = None
     #: Upgrades the guest to its next release, by the agent's own script in place of ``script_id``.
     release_upgrade: ReleaseUpgrade | None = None

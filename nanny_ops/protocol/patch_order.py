@@ -128,15 +128,6 @@ class PatchOptions:
     save_packages: Annotated[bool, Option(help="Save replaced packages for a downgrade; needs the health check.")] = (
         True
     )
-    #: With that: a guest that the patch breaks, and that cannot be rolled back, gets its likely suspect downgraded.
-    auto_downgrade: Annotated[
-        bool,
-        Option(
-            only_with="save_packages",
-            words=("after a failure", "without a snapshot, the suspected update is downgraded"),
-            help="Downgrade the suspected update if no rollback is possible.",
-        ),
-    ] = False
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses
     #: the settings of the control plane.
     snapshot_keep: Annotated[int, Ge(0), Le(ANY_COUNT)] | None = None

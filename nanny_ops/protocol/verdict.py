@@ -708,7 +708,7 @@ class TargetVerdict:
         earlier = self.search.tries if self.search else []
         states = dict.fromkeys([*(state for one in earlier for state in one.kept_states), *self.kept_states])
         is_doubtful = any(one.doubts_data for one in (*(one.repair for one in earlier), self.repair) if one)
-        return data_loss.kept([*states], ("rollback", "downgrade") if in_full or is_doubtful else ("rollback",))
+        return data_loss.kept([*states], before_downgrades=in_full or is_doubtful)
 
     def discarded(self) -> list[str]:
         """Return the values of Data loss; a guest that was rolled back has at least one."""

@@ -129,7 +129,9 @@ def test_each_obstacle_to_a_rollback_has_its_own_words() -> None:
 
 
 def test_an_alert_quotes_the_obstacle_and_says_how_to_allow_a_rollback() -> None:
-    alert = task("unhealthy", StepEnd.UNHEALTHY, [], last="alert", reason="state_not_kept", obstacle="The pool is full.")
+    alert = task(
+        "unhealthy", StepEnd.UNHEALTHY, [], last="alert", reason="state_not_kept", obstacle="The pool is full."
+    )
     verdict = judge(Facts(patch=alert))
     assert "the guest's current state cannot be kept: the pool is full" in verdict.as_text()
     assert any("free space" in one for one in verdict.actions("lxc:101", "patch-1", "nanny-1"))

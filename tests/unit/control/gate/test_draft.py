@@ -168,7 +168,7 @@ DOWNGRADE = {"downgrade": {"packages": ["openssl"]}}
     [
         (DOWNGRADE, {"downgrades": False}),
         ({"release_upgrade": {"to": "13"}}, {"operations": ["patch"]}),
-        ({"clone_only": True}, {"rehearsals": False}),
+        ({"rehearse": True}, {"rehearsals": False}),
     ],
 )
 def test_each_special_patch_that_follows_its_guest_needs_its_permission_on_the_new_node(

@@ -55,7 +55,7 @@ def test_an_own_script_gets_no_further_probe(nodes: Nodes) -> None:
 @pytest.mark.safeguard
 def test_a_broken_node_halts_the_maintenance_and_is_not_downgraded(nodes: Nodes) -> None:
     nodes.machines["pve1"].outcome = "unhealthy"
-    nodes.patch("pve1", policy={"mode": "apply", "auto_downgrade": True})
+    nodes.patch("pve1", policy={"mode": "apply"})
     assert nodes.after().state == "halted"
     assert nodes.changes() == ["evacuate", "apply"]
     assert not nodes.database.read_now(lambda tx: order_store.last_of_kind(tx, TEAM, "downgrade", 1))

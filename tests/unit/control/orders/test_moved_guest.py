@@ -35,7 +35,6 @@ ORDERS = {
     "regression-check": ("patch", {"mode": "dry-run", "regression_check": {"alone": True}}),
     "client-check": ("patch", {"mode": "dry-run", "client": {}}),
     "rehearsal": ("patch", {"mode": "apply", "rehearse": True}),
-    "clone-only": ("patch", {"mode": "dry-run", "clone_only": True}),
     "versions": ("patch", {"mode": "apply", "limit": {"versions": ["nginx=2"]}}),
     "release-upgrade": ("patch", {"mode": "apply", "release_upgrade": {}}),
     "investigation": ("investigation", {"issue": "slow"}),

@@ -6,6 +6,8 @@ from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
+from nanny_ops.control.patching.failure.search import reading
+from nanny_ops.control.patching.failure.search.state import Search
 from sqlalchemy import select
 
 from nanny_ops.control.accounts.principal import HostAgent
@@ -18,8 +20,6 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import find, record_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import recovery
-from nanny_ops.control.patching.failure.search import reading
-from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject

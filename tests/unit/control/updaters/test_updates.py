@@ -4,6 +4,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from nanny_ops.control.patching.failure.search.state import Search
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
@@ -12,7 +13,6 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching import hold_admin, updater
 from nanny_ops.control.patching.failure import failure_history, undone_patch, withholding
 from nanny_ops.control.patching.failure import release as suspect_release
-from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.settings import Settings

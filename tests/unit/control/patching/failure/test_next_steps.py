@@ -4,11 +4,11 @@ from typing import Any
 from unittest.mock import Mock, patch
 
 import pytest
+from nanny_ops.control.patching.failure.search.state import Search
 
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.store import patch_store
 
 

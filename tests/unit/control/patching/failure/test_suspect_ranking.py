@@ -1,10 +1,10 @@
 """The order of the suspects of a failed patch, and what the search holds back from it."""
 
 import pytest
-
-from nanny_ops.control.patching.failure.boot_suspects import BOOT
 from nanny_ops.control.patching.failure.search.evidence import pool_of
 from nanny_ops.control.patching.failure.search.state import Search
+
+from nanny_ops.control.patching.failure.boot_suspects import BOOT
 from nanny_ops.control.patching.failure.suspect_ranking import rank
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Suspect

@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from nanny_ops.control.patching.failure.search.state import Search
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching.failure import failure_history, withholding
-from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.application import ImageDigest, ImagePlan

@@ -114,8 +114,8 @@ options:
     type: bool
     version_added: 0.5.0
   undo_losses:
-    description: Also undo the updates if a service still runs but no longer works, for example if a web page is missing.
-      The service is restarted first. Enabled by default for a guest.
+    description: Also undo the updates if a service still runs but no longer works, for example if a web page is
+      missing. The service is restarted first. Enabled by default for a guest.
     type: bool
     version_added: 0.6.0
   save_packages:
