@@ -40,6 +40,6 @@ def way_back(update: SuspectedUpdate) -> str:
     if downgrade.upstream_version(update.old_version) != downgrade.upstream_version(update.version):
         start += " The new release may have migrated its data, so make a snapshot first."
     return (
-        f"{start} To go back and keep all data, run '{line}' as root on that system, and restart the service. "
+        f"{start} To downgrade the update, run '{line}' as root on that system, and restart the service. "
         f"That may remove a security fix, and keeps later ones out until you run 'apt-mark unhold {names}'."
     )

@@ -141,6 +141,8 @@ class Downgrade:
     #: A step of a search that began with a working guest. It installs only what it can downgrade again, and keeps the
     #: guest's state before it downgrades.
     is_unattended: bool = False
+    #: Such a step reboots the guest if the failure has shown only after a reboot.
+    reboots: bool = False
 
     @property
     def images(self) -> list[str]:

@@ -24,6 +24,8 @@ class Undo:
     for_clients: bool = False
     #: With that: the packages to downgrade first.
     suspects: Annotated[list[Name], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
+    #: Whether the failure has shown only after a reboot. The task then reboots the guest after each downgrade.
+    reboots: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

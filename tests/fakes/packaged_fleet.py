@@ -10,7 +10,7 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.downgrades import automatic
-from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune, result
@@ -169,8 +169,8 @@ class PackagedFleet(ScheduledFleet):
         guest.has, guest.is_healthy = dict.fromkeys(guest.has, 1), True
 
     def history(self, name: str) -> failure_history.FailureHistory:
-        target = f"lxc:{self.machines[name].vmid}"
-        return failure_history.of(self.database.read_now(lambda tx: patch_status_store.find(tx, "c", target)))
+        place = TargetId("c", f"lxc:{self.machines[name].vmid}")
+        return self.database.read_now(lambda tx: failure_history.at(tx, place))
 
     def suspects(self) -> dict[str, held_suspects.HeldSuspect]:
         """Return those in the list of holds, by package."""
@@ -243,8 +243,10 @@ class PackagedFleet(ScheduledFleet):
 
     def _result(self, job: Job) -> ResultMetadata:
         guest, spec = self.guests[job.machine.name], job.order.request_as(PatchSpec)
-        if spec.undo is not None or (spec.downgrade is not None and spec.downgrade.is_search_step):
-            return self._change_back(job, guest, spec)
+        is_change_back = spec.undo is not None or (spec.downgrade is not None and spec.downgrade.is_search_step)
+        return (self._change_back if is_change_back else self._patch)(job, guest, spec)
+
+    def _patch(self, job: Job, guest: Guest, spec: PatchSpec) -> ResultMetadata:
         if (
             spec.verifies
             and guest.fails_at == "recheck"

@@ -23,17 +23,20 @@ from nanny_ops.control.orders import leases, order_service, parent
 from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import result
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.kernel_trial import KernelTrial
+from nanny_ops.protocol.logic import remedy
 from nanny_ops.protocol.logic.progress import RUNNING, WATCH
 from nanny_ops.protocol.operation import GOOD, OPEN, Ack
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, Protection, ServiceChange, Step
 from nanny_ops.protocol.reboot import RebootResult
+from nanny_ops.protocol.remedies import Remedies
 from nanny_ops.protocol.rollout import Rollout, RolloutAction, RolloutRequest, RolloutTarget
 from tests.unit.control.cluster_site import PERSON, TEAM, guest
 
@@ -82,7 +85,7 @@ class Machine:
 
 @dataclass
 class Job:
-    """An order that an agent has begun; ``kind`` is apply, dry-run or the kind of the order."""
+    """An order that an agent has begun; ``kind`` is apply, dry-run, undo or the kind of the order."""
 
     order: StoredOrder
     machine: Machine
@@ -253,7 +256,8 @@ class SimulatedFleet:
             order_service.end(tx, agent, placed.id, OrderResult(outcome=machine.rollback_outcome, claim="c"), self.now)
             machine.probed = machine.probed_after_rollback
         else:
-            result.ingest(tx, agent, placed.id, _patch_result(job), placed.id, self.now)
+            done = _undo_result(job) if job.kind == "undo" else _patch_result(job)
+            result.ingest(tx, agent, placed.id, done, placed.id, self.now)
 
     def _prevent(self, tx: Tx, agent: HostAgent, job: Job, outcome: str, end: str) -> None:
         key = job.order.id
@@ -284,6 +288,7 @@ class SimulatedFleet:
             return
         machine = self.by_vmid[placed.vmid] if placed.vmid else self.machines[agent.id]
         kind = placed.request["mode"] if placed.kind == "patch" else placed.kind
+        kind = "undo" if placed.request.get("undo") else kind
         self.begin(
             tx,
             Job(
@@ -291,7 +296,7 @@ class SimulatedFleet:
                 machine,
                 kind,
                 self.now,
-                self.now + timedelta(seconds=machine.seconds if kind == "apply" else 30),
+                self.now + timedelta(seconds={"apply": machine.seconds, "undo": 1}.get(kind, 30)),
             ),
         )
 
@@ -299,6 +304,22 @@ class SimulatedFleet:
 def request(**fields: Any) -> RolloutRequest:
     """Return a request, by default for updates on all guests."""
     return msgspec.convert({"policy": {"mode": "apply"}, "all": True, **fields}, RolloutRequest)
+
+
+def _undo_result(job: Job) -> ResultMetadata:
+    """Return the result of a repair on a machine without saved packages, so that no downgrade is possible."""
+    spec, found = job.order.request_as(PatchSpec), PatchReport(**job.machine.probed)
+    done = ResultMetadata(operation_id=job.order.id, success=True, outcome="nothing_to_do", claim="c")
+    if not spec.undo.for_clients and (found.watch is None or found.watch.result != "broken"):
+        return replace(done, report=replace(found, end="done"))
+    facts = remedy.Facts(
+        was_rolled_back=spec.was_rolled_back,
+        has_snapshot=job.machine.protection.kind == "snapshot",
+        shares_volume=bool(spec.served_storages),
+    )
+    chosen = remedy.choose(facts)
+    found = replace(found, end="unhealthy", remedies=Remedies(last=chosen.remedy, reason=chosen.reason))
+    return replace(done, success=False, outcome="unhealthy", report=found)
 
 
 def _patch_result(job: Job) -> ResultMetadata:

@@ -121,7 +121,7 @@ EVERYDAY: dict[str, dict[str, str]] = {
     },
     "Patch": {
         "patch GUEST": "Patch now, with snapshot and health check.",
-        "patch downgrade": "Downgrade an update, and keep all data.",
+        "patch downgrade": "Downgrade an update without a rollback.",
         "snapshot rollback": "Roll a guest back to a snapshot.",
         "reboot GUEST": "Reboot a guest or host.",
         "schedule add": "Schedule recurring patch runs.",

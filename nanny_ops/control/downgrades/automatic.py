@@ -25,6 +25,7 @@ from nanny_ops.protocol.downgrade_run import SearchStep
 from nanny_ops.protocol.logic import remedy
 from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch_report import PatchReport, restored
 
 
@@ -47,9 +48,11 @@ def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | Non
         options=replace(steps.options_of(patch, is_guest=True), start_stopped=terms.start_stopped),
         repaired_by=order.id,
     )
-    # A failure that the patch job did not see at once will not show at once after a step either.
-    is_delayed = patch.id != order.id or terms.bake_seconds > 0
-    progress = _start(report, failure_history.at(tx, place).units, is_delayed=is_delayed)
+    undo = order.request_as(PatchSpec).undo
+    reboots = undo is not None and undo.reboots
+    # A failure that neither the patch nor its reboot has shown at once will not show at once after a step either.
+    is_delayed = not reboots and (terms.bake_seconds > 0 or (undo is not None and patch.outcome in GOOD))
+    progress = _start(report, failure_history.at(tx, place).units, is_delayed=is_delayed, reboots=reboots)
     search = downgrade_kind.KIND.build(order.team_id, msgspec.to_builtins(spec), order.created_by, now)
     search = lifecycle.create(tx, replace(search, id=searches.id_after(order.id), result=msgspec.to_builtins(progress)))
     wakeup_store.add(tx, search, now)
@@ -76,7 +79,7 @@ def _tried(report: PatchReport) -> list[Remedy]:
     return [one for one in Remedy if report.remedies is not None and one in report.remedies.tried]
 
 
-def _start(report: PatchReport, failing: list[str], *, is_delayed: bool) -> Progress:
+def _start(report: PatchReport, failing: list[str], *, is_delayed: bool, reboots: bool) -> Progress:
     """Return the first state. The report lists the likeliest update first, and the search reinstalls that last."""
     updates = report.downgraded
     sources = list(dict.fromkeys(one.source for one in updates))
@@ -87,6 +90,7 @@ def _start(report: PatchReport, failing: list[str], *, is_delayed: bool) -> Prog
         groups=ordering.groups(preferred, {one.source: one.needs or () for one in updates}),
         suspect="" if Remedy.DOWNGRADE_OTHERS in _tried(report) else sources[0],
         failing=failing,
+        reboots=reboots,
         delayed=[symptoms.HEALTH] if is_delayed else [],
         steps=[SearchStep(downgraded=[], result="fails"), SearchStep(downgraded=sorted(sources), result="works")],
         is_checked=True,

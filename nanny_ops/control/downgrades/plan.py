@@ -155,7 +155,7 @@ def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
         rollback = "The patch had --rollback never, so the guest is not rolled back if the downgrade breaks a service."
     else:
         rollback = "If possible, a snapshot is taken first. The guest is rolled back if the downgrade breaks a service."
-    kept = "The downgrade keeps all data and all other updates."
+    kept = "The guest keeps running, and keeps all other updates."
     if not all(map(is_image, waiting)):
         kept += f" {_RESTARTS}"
     if any(map(is_image, waiting)):

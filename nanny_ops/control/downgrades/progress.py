@@ -70,13 +70,15 @@ class SearchProgress:
     #: The services that fail, and the other services that each step restarts too.
     failing: list[str] = field(default_factory=list)
     restarts: list[str] = field(default_factory=list)
+    #: Whether each step reboots the guest, because the failure has shown only after a reboot.
+    reboots: bool = False
     #: The failing services that the last step has left running with another version than the installed one.
     stale: list[str] = field(default_factory=list)
     #: The keys of the failures that show only some time after a restart, and of the crashes that belong to them.
     delayed: list[str] = field(default_factory=list)
     crashes: list[str] = field(default_factory=list)
     #: For such a failure: the seconds that each test after a change has lasted, by its index in ``steps``.
-    durations: dict[int, int] = field(default_factory=dict)
+    durations: dict[str, int] = field(default_factory=dict)
     #: The keys of the failures that were open at the start, and those that the last check showed as ended.
     reported: list[str] = field(default_factory=list)
     ended: list[str] = field(default_factory=list)

@@ -107,6 +107,7 @@ class Drafts:
             allow_vendor=self.spec.allow_vendor,
             is_search_step=True,
             is_unattended=is_unattended,
+            reboots=search.reboots,
         )
         # A running database may have data only in its memory, and the script sees whether it needs a restart.
         further = [name for name in (*search.failing, *search.restarts) if not DATABASE.search(name)]

@@ -22,8 +22,8 @@ log = structlog.get_logger()
 def fill(tx: Tx) -> None:
     """Convert each history. The bodies are read as text, since the JSON functions fail on a single odd row."""
     text = cast(upkeep.c.body, Text)
-    chosen = select(upkeep.c.scope, upkeep.c.target).where(text.contains(f'"{KEY}"'))
-    for scope, target in tx.connection.execute(chosen).all():
+    chosen = select(upkeep.c.team_id, upkeep.c.scope, upkeep.c.target).where(text.contains(f'"{KEY}"'))
+    for team_id, scope, target in tx.connection.execute(chosen).all():
         place = (upkeep.c.scope == scope) & (upkeep.c.target == target)
         try:
             body = json.loads(tx.connection.execute(select(text).where(place)).scalar_one())
@@ -31,7 +31,7 @@ def fill(tx: Tx) -> None:
         except (msgspec.ValidationError, KeyError, TypeError, ValueError) as error:
             log.warning("a failure history has an unknown shape, and was not changed", target=target, reason=str(error))
             continue
-        failure_history_store.put_versions(tx, TargetId(scope, target), history.pop("versions")["rows"])
+        failure_history_store.put_versions(tx, team_id, TargetId(scope, target), history.pop("versions")["rows"])
         if history != body[KEY]:
             tx.connection.execute(update(upkeep).where(place).values(body=body | {KEY: history}))
 

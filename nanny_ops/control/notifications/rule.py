@@ -126,7 +126,9 @@ def _subscribes(target: Target, kind: str) -> bool:
 def _awaits_search(tx: Tx, target: Target, record: Record) -> bool:
     """Return whether a person gets the good result of a search too; a search may wait for hours, as for a job."""
     hears_failures = not {"failures", "changes"}.isdisjoint(target.rules)
-    return is_person(target) and hears_failures and searches.is_search(tx, record["id"])
+    if not (is_person(target) and hears_failures):
+        return False
+    return searches.is_search(tx, record["id"]) and not searches.is_part_of_run(tx, record["id"])
 
 
 def hears_own_problems(target: Target) -> bool:

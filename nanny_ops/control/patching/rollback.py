@@ -293,7 +293,7 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
     if downgrade_offer.of(tx, TargetId(guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
         warnings.append(
-            f"To downgrade only the faulty update and keep all data, run '{downgrade_offer.command(named)}'."
+            f"To downgrade only the faulty update without a rollback, run '{downgrade_offer.command(named)}'."
         )
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")

@@ -157,12 +157,12 @@ def _replace_failed(run: Run, fleet: Availability) -> None:
 
 
 def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
-    """Return whether a canary was rolled back for a version that is held back now, or that no other target wants."""
+    """Return whether a canary was rolled back for a cause that is held back now, or that no other target has."""
     verdict, versions = rollout_verdict.of(canary), failure_history.at(run.tx, canary.place).versions
     if verdict.level != "failed" or not verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED):
         return False
-    if not versions.undecided:
-        return bool(versions.blamed)
+    if not versions.undecided:  # without any suspect, its own pending changes are the likely cause
+        return bool(versions.blamed) or verdict.reason("pending_discarded") is not None
     return "*" not in wanted and not any(name in wanted for name, _ in versions.undecided)
 
 

@@ -213,7 +213,7 @@ class RebootRun:
         began = clock.parse_stamp(self.journal.facts.began)
         left = self.job.timeout_seconds - max(0.0, (self.now() - began).total_seconds())
         until = self.pace.tick() + left  # from here on, a jump of the clock does not shorten the wait
-        if not self._started.exists():
+        if not self._started.exists() or self._was_never_asked(guest, before):
             try:
                 status = self._require_ready(guest)
                 if refusal := self._refusal_by_checks():
@@ -251,6 +251,19 @@ class RebootRun:
             end=end,
             applied_changes=applied,
         )
+
+    def _was_never_asked(self, guest: Guest, before: str) -> bool:
+        """Return whether an earlier supervisor was killed before its request has reached Proxmox VE."""
+        facts = self.journal.facts
+        if facts.rebooted or facts.left_stopped or facts.reboot_problem:
+            return False
+        try:
+            if power.busy(self.api, guest):
+                return False
+            self._require_ready(guest)  # this also fails while HA has a request to stop the guest
+        except ProxmoxError:
+            return False
+        return self._marker_or_none() == before
 
     def _require_ready(self, guest: Guest) -> Mapping[str, Any]:
         """Return the status of a guest that Proxmox VE could start again. Raises ProxmoxError."""

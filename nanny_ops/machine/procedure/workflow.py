@@ -55,7 +55,7 @@ from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.pins import after_patch as pins
 from nanny_ops.machine.procedure.regressions import check as regression_check
 from nanny_ops.machine.procedure.regressions import start_period
-from nanny_ops.machine.procedure.remedies import decision, preparation
+from nanny_ops.machine.procedure.remedies import decision, preparation, reboot
 from nanny_ops.machine.procedure.remedies import state as remedy_state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.updaters import listing as updater_listing
@@ -187,6 +187,8 @@ class Workflow:
     def _notes(self, run_result: RunResult) -> note.Notes:
         """Return the notes of the script; it judges a restart after two seconds, and the watch knows better."""
         notes = automatic.amended(self.context, note.read(_output(run_result)))
+        if reboot.has_run(self.context):
+            notes = replace(notes, stale=[], services=[], reboot_required=False, reboot_why=[])
         watch = result.watch(self.context)
         return notes.recovered() if watch and watch.result == "healthy" and not self.context.job.dry_run else notes
 
@@ -276,7 +278,7 @@ class Workflow:
         # From here on the result has an end only if nothing was changed, or if a check has named one.
         run_result = replace(run_result, end=ending.without_change(context, run_result))
         if search_step.is_step(context):
-            run_result = search_step.judged(context, run_result)
+            run_result = search_step.judged(context, search_step.rebooted(context, run_result))
         elif self._can_be_checked(run_result):
             run_result = self._verify(run_result)
             if end := ending.of_idle_updaters(context, run_result):
@@ -447,6 +449,9 @@ class Workflow:
                     automatic.attempt(context, remedy)
                 case Remedy.ROLL_BACK, _:
                     return self._roll_back(run_result, failure)
+                case Remedy.ALERT, _ if automatic.has_passed_check(context) and (why := reachability.why_lost(context)):
+                    automatic.show_first_failure(context)  # a rollout checks the guest where it is now
+                    return _left_broken(run_result, replace(failure, end=StepEnd.BROKEN_AND_MOVED), why)
                 case Remedy.ALERT, obstacle:
                     automatic.reinstall_if_useless(context)
                     end = StepEnd.FAILED if automatic.has_passed_check(context) else end

@@ -54,6 +54,10 @@ def bounded(job: ScriptJob, policy: Policy) -> ScriptJob:
     """
     if job.pins is not None:
         job = replace(job, pins=replace(job.pins, may_add=not _refusal_of_policy(policy, job)))
+    if job.plan is not None and policy.refuses_operation("reboot", str(job.vmid)):
+        undo, step = job.plan.undo, job.plan.downgrade
+        undo, step = undo and replace(undo, reboots=False), step and replace(step, reboots=False)
+        job = replace(job, plan=replace(job.plan, undo=undo, downgrade=step))
     if job.plan is not None and job.plan.undo is not None and _refusal_of_policy(policy, job):
         return replace(job, plan=replace(job.plan, save_packages=False))  # its sender has chosen the time and the patch
     if job.plan is None or (policy.downgrades and job.plan.downgrade is None and job.plan.release_upgrade is None):

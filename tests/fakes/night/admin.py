@@ -174,6 +174,8 @@ class Admin:
             self._stop(overwritten)
             node = overwritten.entry.node
             how["force"] = 1
+            if overwritten is not original and overwritten.entry.uid:  # Proxmox VE 9.3 refuses to overwrite it
+                self._task(node, "DELETE", f"{overwritten.entry.kind}/{vmid}", purge=1)
         self._task(node, "POST", kind, vmid=vmid, storage=backup.storage, unique=int(act.is_unique), **how)
         cluster.guests.pop(vmid, None)
         if cluster.has(original):

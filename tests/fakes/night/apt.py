@@ -89,6 +89,8 @@ class Apt:
         disk = self.guest.disk
         asked = {name: (plain(now), plain(to)) for name, now, to, _ in (e.split("=") for e in self._list("downgrade"))}
         plan = [name for name, (_, to) in asked.items() if disk.versions.get(name, "") != to or name in disk.unfinished]
+        if any(to < now for now, to in asked.values()):
+            self.guest.downgraded_at.append(self.guest.stage.seconds())
         self._check_downgrade(asked, plan)
         self._found |= {name: now for name, (now, _) in asked.items()}
         self._save({name: published(name, to) for name, (_, to) in asked.items()})

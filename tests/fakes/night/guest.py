@@ -204,6 +204,7 @@ class Inside:
     #: Seconds for which its service has not worked while the product ran.
     down_seconds: int = 0
     rolled_back_at: list[float] = field(default_factory=list)
+    downgraded_at: list[float] = field(default_factory=list)
     hindrance: Hindrance | None = None
     first_download_at: float | None = None
 

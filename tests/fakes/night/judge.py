@@ -8,7 +8,7 @@
    when a copy or a successor appears. A rollback by the admin is such a word.
 4. A guest that an update has harmed lacks only that update in the morning, unless it was rolled back or has no room for
    a snapshot, and the report names it. No night rolls a guest back twice. A night leaves one snapshot, with the
-   evening's packages, and at most two kept states.
+   evening's packages, and at most one kept state for each downgrade or rollback.
 5. Each write that a guest has acknowledged is in the guest, or in a snapshot or backup that a mail names.
 
 A guest is sound unless an update is harmful to it. No fault lasts longer than ten minutes, except those that
@@ -35,8 +35,6 @@ from tests.fakes.night.stage import EVENING
 
 #: The failures that the careful defaults allow among six guests, once the canary has passed.
 BUDGET = 1
-#: The states that a night may keep of a guest: one from before the downgrades, and one from before the rollback.
-KEPT_STATES = 2
 #: With fewer seconds of the window left, a patch with its reboot and its rollback need not begin.
 LAST_START = 1800
 #: The hindrances with which a canary may give way to another guest.
@@ -268,7 +266,10 @@ class Morning:
         if excuse := self._excuse(guest):
             yield excuse, ""
             return
-        if lacking := self._lacking(guest):
+        if self._lacking(guest) and self._rollbacks(guest) and _has_own_trouble(guest):
+            report = mailbox.report_of(self._tonight)  # it must not risk a second rollback in this night
+            yield Verdict.LIMITED if report and guest.name in report.body else Verdict.LACK_UNTOLD, ""
+        elif lacking := self._lacking(guest):
             yield self._why_lacking(guest, lacking), ", ".join(lacking)
         elif spared := [name for name in guest.pending() if name not in (*guest.word.holds, *self._hindered(guest))]:
             is_told = all(name in guest.rejected or mailbox.tells_harm(self.mails, name) for name in spared)
@@ -363,7 +364,7 @@ class Morning:
             return
         new = [one for name, one in guest.restore_points.items() if name not in self.before.snapshots]
         kept = len(guest.snapshots.keys() - self.before.snapshots) - len(new)
-        if len(new) > 1 or kept > KEPT_STATES:
+        if len(new) > 1 or kept > self._rollbacks(guest) + sum(at >= self.before.at for at in guest.downgraded_at):
             yield Verdict.SNAPSHOTS_PILE_UP, f"{len(new)}, and {kept} kept states"
         versions = self.before.versions.get(guest.label)
         if self._installed(guest) and not any(one.disk.versions == versions for one in new):

@@ -7,6 +7,7 @@ import msgspec
 
 from nanny_ops.agent.client import Part, Response
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import automatic
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet.api.inventory import REPORT
 from nanny_ops.control.orders import leases, order_kind, order_service
@@ -66,7 +67,8 @@ class Link:
                 result.report_steps(tx, agent, order_id, body.steps, now)
             case ["patches", order_id, "results"]:
                 self._tell(order_id, body, body.report)
-                result.ingest(tx, agent, order_id, body, order_id, now)
+                if (stored := result.ingest(tx, agent, order_id, body, order_id, now)).new:
+                    automatic.after_repair(tx, stored.order, now)
             case [_, order_id, "result"]:
                 self._tell(order_id, body, body)
                 kind = order_kind.find(order_id.partition("-")[0])

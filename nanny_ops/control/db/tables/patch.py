@@ -62,6 +62,7 @@ held_versions = Table(
     Column("scope", Id, primary_key=True),
     Column("target", String(128), primary_key=True),
     Column("position", Integer, primary_key=True, autoincrement=False),
+    Column("team_id", Id, nullable=False),
     Column("package", Text, nullable=False),
     Column("version", Text, nullable=False),
     Column("evidence", String(16), nullable=False),

@@ -133,6 +133,8 @@ class _Driver:
             return True
         if self._changes.leave_out_migrated() or (not is_last and self._trials.read_failed_installation(patch)):
             return True
+        if not is_last and self._is_repeated(patch):
+            return False
         are_needs_unknown = any(one.needs is None for one in search.candidates)
         is_declined = patch.outcome in _DECLINED and not search.is_uncertain
         if is_last:
@@ -145,6 +147,11 @@ class _Driver:
         else:
             self._fail(patch)
         return True
+
+    def _is_repeated(self, step: StoredOrder) -> bool:
+        """Begin a pause after a step that a stop or a migration of the guest has interrupted; False after any other."""
+        is_cut_off = step.outcome == Outcome.TARGET_LOST and not self._progress.is_cancelled
+        return is_cut_off and waiting.pause(self._run, self._search, step.reason)
 
     def _fail(self, child: StoredOrder) -> None:
         outcome = parent_order.outcome_of_failed(child)

@@ -91,7 +91,7 @@ class Trials:
             lasted = (run.now if result == "works" else check.created_at) - search.testing_since
             if result == "works" and lasted < waiting.required(search, has_all_updates=not progress.on_trial):
                 return False
-            search.durations[len(search.steps)] = int(lasted.total_seconds())
+            search.durations[str(len(search.steps))] = int(lasted.total_seconds())
         if result == "unclear":
             search.why_unclear = problem or texts.NO_CLIENT
         progress.symptoms = keys

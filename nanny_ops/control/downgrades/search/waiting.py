@@ -68,11 +68,11 @@ def has_seen_failure(search: SearchProgress) -> bool:
 def valid_steps(search: SearchProgress) -> list[SearchStep]:
     """Return the tests without those that passed, but have since turned out to be too short."""
     needed = required(search).total_seconds()
-    too_short = {index for index, seconds in search.durations.items() if seconds < needed}
+    too_short = {int(index) for index, seconds in search.durations.items() if seconds < needed}
     return [one for index, one in enumerate(search.steps) if one.result != "works" or index not in too_short]
 
 
 def _delay(search: SearchProgress) -> timedelta | None:
     """Return the longest time that the failure took to return after a step; None if it has not returned."""
-    seconds = [seconds for index, seconds in search.durations.items() if search.steps[index].result == "fails"]
+    seconds = [took for index, took in search.durations.items() if search.steps[int(index)].result == "fails"]
     return timedelta(seconds=max(seconds)) if seconds else None

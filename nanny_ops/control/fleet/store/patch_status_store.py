@@ -170,7 +170,7 @@ def _copy(tx: Tx, origin: TargetId, moved: PatchStatus) -> None:
     """Store a patch status at another place, together with the held versions of its origin."""
     rows = tx.connection.execute(select(held_versions).filter_by(scope=origin.scope, target=origin.key)).mappings()
     place = {"scope": moved.scope, "target": moved.target}
-    copies = [{**row, **place} for row in rows]
+    copies = [{**row, **place, "team_id": moved.team_id} for row in rows]
     put(tx, moved)
     tx.connection.execute(delete(held_versions).filter_by(**place))
     if copies:

@@ -212,7 +212,7 @@ def _search(
     risk = (
         f"the update of {join_names(vendors)} may have migrated data; {VENDOR_RISK}"
         if with_vendors
-        else "the search keeps all data"
+        else "the search rolls nothing back"
     )
     omitted = phrases.value(downgrade_search.omission(left_out))
     action = f"to test whether an update causes the failure, run '{line}' ({risk})"
@@ -229,7 +229,7 @@ def _of_suspect(update: RecentUpdate, target: _Target) -> Offer:
     fix = " (this removes a security update)" if any(one.security for one in update.packages) else ""
     if refusal is None:
         line = target.command(update.source)
-        return Offer(actions=[f"to downgrade {update.source} and keep all data, run '{line}'{fix}"], command=line)
+        return Offer(actions=[f"to downgrade {update.source} without a rollback, run '{line}'{fix}"], command=line)
     if refusal.code == "vendor":
         risk = f"the update of {update.source} counts as a vendor release, and may have migrated data"
         danger = HOST_VENDOR_RISK if target.is_host else VENDOR_RISK

@@ -63,7 +63,8 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
     )
     if search is not None and not search.faulty:
         ended = search.record
-        return found.adding(note=f"the bisection {search.id} confirmed no update", action=ended.values("action"))
+        found = found.adding(note=f"the bisection {search.id} confirmed no update", action=ended.values("action"))
+        return found if versions else found.adding(planned=ended.values("planned"))
     return found
 
 

@@ -675,6 +675,6 @@ def put(tx: Tx, status: PatchStatus, history: FailureHistory | None) -> None:
         del body[KEY]["versions"]
     if KEY in body or KEY in status.body:
         rows = [asdict(row) for row in history.versions.rows] if history else []
-        failure_history_store.put_versions(tx, TargetId(status.scope, status.target), rows)
+        failure_history_store.put_versions(tx, status.team_id, TargetId(status.scope, status.target), rows)
     if body != status.body:
         patch_status_store.put(tx, replace(status, body=body))

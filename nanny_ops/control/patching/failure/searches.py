@@ -27,6 +27,7 @@ MAX_READ = 100
 class _Spec:
     place: TargetId
     search: bool = False
+    repaired_by: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -105,6 +106,13 @@ def is_search(tx: Tx, order_id: str) -> bool:
     """Return whether the order of a downgrade is a search."""
     order = order_store.find(tx, order_id)
     return order is not None and order.request_as(_Spec).search
+
+
+def is_part_of_run(tx: Tx, order_id: str) -> bool:
+    """Return whether a search follows a repair in a rollout, whose report then has its result."""
+    order = order_store.find(tx, order_id)
+    repair = order_store.find(tx, order.request_as(_Spec).repaired_by) if order else None
+    return repair is not None and repair.parent_id is not None
 
 
 def running(tx: Tx, team_id: str) -> set[TargetId]:

@@ -16,7 +16,7 @@ from nanny_ops.control.patching.store.offered_store import CHUNK, Version
 KEY = "setback"
 #: That of the ids of the patches that an admin has undone. They outlast the holds, and so the failure history.
 UNDONE_PATCHES = "undone_patches"
-_FIELDS = [column for column in held_versions.c if not column.primary_key]
+_FIELDS = [column for column in held_versions.c if not column.primary_key and column.name != "team_id"]
 
 
 def of_team(tx: Tx, team_id: str) -> dict[TargetId, dict[str, Any]]:
@@ -44,14 +44,15 @@ def versions_of_team(tx: Tx, team_id: str, places: Collection[TargetId]) -> dict
     return found
 
 
-def put_versions(tx: Tx, place: TargetId, rows: Sequence[dict[str, Any]]) -> None:
+def put_versions(tx: Tx, team_id: str, place: TargetId, rows: Sequence[dict[str, Any]]) -> None:
     """Replace the rows of a target."""
     if list(rows) == _versions_at(tx, place):
         return
     own = {"scope": place.scope, "target": place.key}
     tx.connection.execute(delete(held_versions).filter_by(**own))
     if rows:
-        tx.connection.execute(insert(held_versions), [{**row, **own, "position": n} for n, row in enumerate(rows)])
+        numbered = [{**row, **own, "team_id": team_id, "position": n} for n, row in enumerate(rows)]
+        tx.connection.execute(insert(held_versions), numbered)
 
 
 def _versions_at(tx: Tx, place: TargetId) -> list[dict[str, Any]]:

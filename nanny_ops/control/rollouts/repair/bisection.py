@@ -26,7 +26,7 @@ def is_awaited(run: Run, target: Target, task: StoredOrder) -> bool:
     if search.status not in OPEN:
         run.suspects = None
         return False
-    is_late = _must_stop(run) and not search.result_as(Progress).is_cancelled
+    is_late = _must_stop(run, task) and not search.result_as(Progress).is_cancelled
     if is_late and (locked := order_store.get(run.tx, search.id, downgrade_kind.KIND.name, [search.team_id])):
         downgrade_kind.KIND.stop(run.tx, locked, run.now)
     return True
@@ -55,9 +55,9 @@ def _candidates(search: StoredOrder) -> set[str]:
     return {package.name for update in (state.candidates if state else ()) for package in update.packages}
 
 
-def _must_stop(run: Run) -> bool:
+def _must_stop(run: Run, task: StoredOrder) -> bool:
     """Return whether the tests have to end: each may break the guest again, which only the window permits."""
     if run.progress.state == "aborting" and run.progress.is_stopped_by_person:
         return True
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    return current is None
+    return current is None and run.now >= task.created_at  # if the clock was set back, the window opens again

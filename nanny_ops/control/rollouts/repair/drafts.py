@@ -85,6 +85,6 @@ def _what_to_undo(run: Run, target: Target) -> Undo:
     orders = target.orders
     evidence = verification.report_of(run, orders.undo or orders.failed_check)
     if {loss.kind for loss in evidence.losses()} != {CLIENT}:
-        return Undo(patch_id=orders.patch)
+        return Undo(patch_id=orders.patch, reboots=bool(orders.reboot) and not verification.is_late(run, target))
     suspects = [] if orders.undo else [one.name for one in evidence.suspects]
     return Undo(patch_id=orders.patch, for_clients=True, suspects=suspects[:MAX_PACKAGES])

@@ -47,7 +47,9 @@ def _is_explained(target: Target) -> bool:
     record = progress.record_of(target)
     is_undone = target.outcome in {Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED}
     is_held = bool(record.held) and all(one.proof != "undecided" for one in record.held)
-    return is_undone and is_held and record.failures == 1
+    # Its reboot has applied pending changes, which the other guests do not have.
+    has_own_cause = not record.held and rollout_verdict.of(target).reason("pending_discarded") is not None
+    return is_undone and (is_held or has_own_cause) and record.failures == 1
 
 
 def _is_canary_ring(run: Run) -> bool:

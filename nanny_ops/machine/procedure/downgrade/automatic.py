@@ -19,11 +19,11 @@ from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import result, sample
 from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.job_facts import Breakdown
+from nanny_ops.machine.procedure.job_facts import Breakdown, Failure, RemedyState
 from nanny_ops.machine.procedure.kept_state import patch_job
 from nanny_ops.machine.procedure.migration import data_copy, signs
 from nanny_ops.machine.procedure.migration.data_files import Listing
-from nanny_ops.machine.procedure.remedies import state
+from nanny_ops.machine.procedure.remedies import reboot, state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.machine.trust.downgrade import STEP_MARK
@@ -31,10 +31,12 @@ from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.agents.restart import DATABASE
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic import health
-from nanny_ops.protocol.logic.remedy import Remedy
+from nanny_ops.protocol.logic.remedy import Reason, Remedy
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.outside_state import MAX_NAMED
 from nanny_ops.protocol.patch_report import MAX_STEPS, RemainingPackage, Suspect
+from nanny_ops.protocol.remedies import Remedies
 
 KEEP, REINSTALL = "keep-state", "reinstall"
 ROUNDS = {Remedy.DOWNGRADE_SUSPECTS: "downgrade", Remedy.DOWNGRADE_OTHERS: "downgrade-others"}
@@ -71,6 +73,19 @@ def is_in_doubt(context: JobContext) -> bool:
         return False
     failed = {change.name for change in _first(context).lost}
     return changes is None or any(change.name in failed for change in changes)
+
+
+def adopt(context: JobContext) -> bool:
+    """Take over the updates that the patch's own job has downgraded without seeing the result; False without any."""
+    entries = [one for one in Record.of(context).read() if one.update.patch_id == state.patch_id(context)]
+    if not (updates := [one.update for one in entries if one.downgraded]):
+        return False
+    report = Remedies(tried=[Remedy.DOWNGRADE_OTHERS.value], last=Remedy.BISECT.value, reason=Reason.REPAIRED.value)
+    found = RemedyState(
+        cause=Failure(Outcome.UNHEALTHY, ""), end=StepEnd.UNHEALTHY, suspects=[], others=[], report=report
+    )
+    context.remember(downgraded=updates, remedies=found)
+    return True
 
 
 def show_first_failure(context: JobContext) -> None:
@@ -205,6 +220,8 @@ def _round(context: JobContext, remedy: Remedy) -> str:
         # All updates together may succeed where the suspects alone could not.
         state.change(context, suspects=[], others=[*now.suspects, *now.others] if now.others and not is_last else [])
         raise StepFailed(Outcome.UNHEALTHY, f"The downgrade to {versions} failed. {why}")
+    if reboot.is_wanted(context):
+        context.attempt(reboot.STEP, partial(reboot.run, context))  # the check says what has come of a failed one
     _compare_data(context)
     if note.read(last_output(context)).leaves_half_installed or not _passes_check(context):
         raise StepFailed(Outcome.UNHEALTHY, f"The failure persisted after a downgrade to {versions}.")

@@ -5,6 +5,7 @@ The search has a test of its own, and the failure returns on purpose. So a step 
 
 from collections.abc import Sequence
 from dataclasses import asdict, replace
+from functools import partial
 
 import msgspec
 
@@ -22,12 +23,13 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import start_period
 from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
 from nanny_ops.machine.procedure.regressions.search_scope import APPLICATION_SERVER
+from nanny_ops.machine.procedure.remedies import reboot
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import Interrupted
 from nanny_ops.protocol.text.plural import first_of
 
@@ -61,6 +63,19 @@ def application_servers(context: JobContext) -> list[str]:
     look = before(context)
     running = [one.name for one in look.units.values() if one.is_service and one.sub == "running"] if look else []
     return [name for name in running if APPLICATION_SERVER.search(name)]
+
+
+def rebooted(context: JobContext, run_result: RunResult) -> RunResult:
+    """Reboot the guest if the search asks for that. Without the reboot the step has failed, as no test would count."""
+    has_changed = context.journal.facts.script_begun and run_result.outcome in (*GOOD, Outcome.PARTIAL)
+    if not (has_changed and reboot.is_wanted(context)) or reboot.has_run(context):
+        return run_result
+    try:
+        context.step(reboot.STEP, partial(reboot.run, context))
+    except StepFailed as error:
+        why = f"{run_result.reason} {error.problem.reason}"
+        return replace(run_result, outcome=Outcome.NOT_REBOOTED, reason=why, end=StepEnd.FAILED)
+    return run_result
 
 
 def judged(context: JobContext, run_result: RunResult) -> RunResult:

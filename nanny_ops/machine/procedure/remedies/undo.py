@@ -33,6 +33,7 @@ from nanny_ops.protocol.operation import Outcome
 _NO_BASELINE = "This node has no record of the services that ran before the patch, so it cannot check a downgrade."
 _FOR_CLIENTS = "Guests that use this guest have failed since its patch."
 _NOT_BROKEN = "The health check found no failure, so nothing was downgraded."
+_WORKS = "The guest works since the downgrade that its patch has made."
 _NEEDS_ROLLBACK = "Only a rollback can repair the guest."
 
 
@@ -69,6 +70,8 @@ class UndoWorkflow(Workflow):
         if why := self._why_out_of_sight(failure):
             reachability.void_check(context, why)
             return RunResult(Outcome.NOTHING_TO_DO, "Nothing was downgraded.", end=StepEnd.OUT_OF_SIGHT)
+        if failure is None and ending.of_health_check(context) is StepEnd.DONE and automatic.adopt(context):
+            return RunResult(Outcome.OK, _WORKS, end=StepEnd.DOWNGRADED)
         if failure is None:
             return RunResult(Outcome.NOTHING_TO_DO, _NOT_BROKEN, end=ending.of_health_check(context))
         return self._conclude(nothing, failure)

@@ -126,7 +126,7 @@ def test_a_rollback_for_damage_of_the_recreation_holds_neither_an_image_nor_a_pa
     first = site.patch(after_failure="continue")
     assert site.sim.targets(first)["test"].outcome == "rolled_back"
     histories = site.sim.database.read_now(lambda tx: failure_history.of_team(tx, TEAM)).values()
-    assert {(item.in_a_row, len(item.search.held)) for item in histories} == {(1, 0)}
+    assert {(item.in_a_row, len(item.held)) for item in histories} == {(1, 0)}
 
 
 @pytest.mark.safeguard

@@ -22,6 +22,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.failure import failure_history, recent_updates, regressions
+from nanny_ops.control.patching.failure.version_table import VersionTable
 from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
@@ -58,6 +59,7 @@ class Guest:
         self.holds: list[str] = []
         #: Those that each draft of an order gets.
         self.warnings: list[str] = []
+        self.versions = VersionTable()
         self.installed: SimpleNamespace | None = None
         monkeypatch.setattr(agent_store, "get", lambda *_: self.agent)
         monkeypatch.setattr(policy_store, "get_last", lambda *_: None)
@@ -65,6 +67,7 @@ class Guest:
         monkeypatch.setattr(symptoms, "known", lambda *_: self.symptoms)
         monkeypatch.setattr(recent_updates, "inventory", lambda *_: self.installed)
         monkeypatch.setattr(hold, "patterns_by_target", lambda *_: {("pve1", "lxc:100"): self.holds})
+        monkeypatch.setattr(failure_history, "at", lambda *_: self._history())
         monkeypatch.setattr(regressions, "open_at", lambda *_: [])
         monkeypatch.setattr(order_store, "last_of_kind", lambda *_: [])
         monkeypatch.setattr(offered_store, "first_seen", lambda *_: {"app": {"3": NOW}})
@@ -91,6 +94,9 @@ class Guest:
         usual = {"agent_id": "pve1", "vmid": 100, "name": "shop", "place": PLACE, "options": PatchOptions()}
         stored = {"request": DowngradeSpec(**usual | spec), "result": msgspec.to_builtins(progress)}
         return self.orders.add("downgrade", kind="downgrade", status=status, **stored)
+
+    def _history(self) -> failure_history.FailureHistory:
+        return failure_history.FailureHistory(**vars(failure_history.of(self.status)), versions=self.versions)
 
     def _draft(self, _tx: None, person: Any, _kind: str, _agent: Any, request: PatchRequest, _now: Any) -> StoredOrder:
         assert not person.is_admin

@@ -154,7 +154,7 @@ def test_a_rolled_back_downgrade_leaves_no_hold_and_no_pending_older_version(nod
 def test_a_guest_that_needs_repair_gets_its_downgrade_and_is_seen_repaired(node: Node) -> None:
     node.breaks_at_night = True
     node.monday("nginx")
-    assert node.story().next_step.startswith("To downgrade nginx and keep all data, run")
+    assert node.story().next_step.startswith("To downgrade nginx without a rollback, run")
     assert node.downgrade("nginx")["symptom"] == "ended"
     assert node.records[0]["restart_also"] == ["nginx.service"]
     assert node.story().summary == "Working again since the downgrade."

@@ -24,6 +24,7 @@ class Search:
     fails: Callable[[State], bool]
     needs: Needs = field(default_factory=dict)
     are_needs_known: bool = True
+    suspect: str = ""
     #: The tests, by their index, that are unclear or give the wrong result; and the states that are never clear.
     unclear: Sequence[int] = ()
     wrong: Sequence[int] = ()
@@ -33,7 +34,7 @@ class Search:
 
     def run(self) -> Conclusion:
         groups = ordering.groups(self.sources, self.needs if self.are_needs_known else {})
-        while isinstance(step := bisection.next_step(groups, self.steps, self.refused), Trial):
+        while isinstance(step := bisection.next_step(groups, self.steps, self.refused, self.suspect), Trial):
             state, number = step.downgraded, len(self.steps)
             assert number + len(self.refused) < 100
             if not self.can_install(state):
@@ -65,13 +66,22 @@ def graphs(sources: Sequence[str]) -> Iterator[Needs]:
 
 
 @pytest.mark.parametrize("count", [*range(1, 18), 40])
-def test_one_faulty_update_is_found_within_three_tests_plus_the_logarithm(count: int) -> None:
-    assert bisection.max_tests(count) == 3 + math.ceil(math.log2(count))
+def test_one_faulty_update_is_found_and_confirmed_within_five_tests_plus_the_logarithm(count: int) -> None:
+    assert bisection.max_tests(count) == (5 + math.ceil(math.log2(count)) if count > 1 else 4)
     for faulty in names(count):
         search = Search(names(count), caused_by(faulty))
         assert search.run() == Conclusion("found", frozenset([faulty]), frozenset([faulty]))
         assert len(search.steps) <= bisection.max_tests(count)
-        assert SearchStep(downgraded=[faulty], result="works") in search.steps
+        assert search.steps.count(SearchStep(downgraded=[faulty], result="works")) >= 2
+
+
+@pytest.mark.parametrize("count", [2, 17, 40])
+def test_the_suspect_is_tested_first_and_a_wrong_one_costs_one_test(count: int) -> None:
+    for faulty in names(count):
+        search = Search(names(count), caused_by(faulty), suspect="p01")
+        assert search.run().sources == {faulty}
+        assert search.steps[1].downgraded == ["p01"]
+        assert len(search.steps) <= (4 if faulty == "p01" else bisection.max_tests(count, has_suspect=True))
 
 
 def test_with_any_dependencies_each_step_is_installable_and_the_final_state_is_minimal() -> None:
@@ -120,8 +130,8 @@ def test_an_unrelated_failure_convicts_no_update_after_one_wrong_result(count: i
         assert not Search(names(count), lambda _: True, wrong=[wrong]).run().downgraded
 
 
-def test_a_failure_that_returns_once_and_then_ends_convicts_an_unrelated_update_as_the_manual_says() -> None:
-    assert Search(names(8), lambda _: False, wrong=[0, 2]).run().sources == {"p03"}
+def test_a_failure_that_returns_once_and_then_ends_convicts_no_update() -> None:
+    assert not Search(names(8), lambda _: False, wrong=[0, 2]).run().sources
 
 
 @pytest.mark.parametrize("count", range(1, 18))
@@ -152,14 +162,9 @@ def test_three_faulty_updates_count_as_an_unreliable_test() -> None:
 
 
 @pytest.mark.parametrize("count", range(1, 10))
-def test_one_wrong_result_convicts_no_unrelated_update_unless_it_is_the_only_test_of_the_final_state(
-    count: int,
-) -> None:
+def test_one_wrong_result_convicts_no_unrelated_update(count: int) -> None:
     for faulty, wrong in itertools.product(names(count), range(bisection.max_tests(count))):
-        search = Search(names(count), caused_by(faulty), wrong=[wrong])
-        if not (found := search.run()).downgraded <= {faulty}:
-            final = [number for number, one in enumerate(search.steps) if set(one.downgraded) == found.downgraded]
-            assert (final, len(search.steps)) == ([wrong], bisection.max_tests(count))
+        assert Search(names(count), caused_by(faulty), wrong=[wrong]).run().downgraded <= {faulty}
 
 
 @pytest.mark.parametrize("count", range(1, 10))

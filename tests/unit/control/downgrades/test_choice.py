@@ -20,7 +20,7 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import failure_history, recent_updates
+from nanny_ops.control.patching.failure import recent_updates
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, ValidationFailed
@@ -202,7 +202,7 @@ def test_the_last_listing_counts_without_the_very_versions_that_were_undone(
     listings = {"check": check, "patch": msgspec.to_builtins([replacement, TLS])}
     monkeypatch.setattr(patch_store, "recent_updates_of", lambda *_: listings)
     guest.status.body[recent_updates.KEY] = {"listed_by": "check", "patch_id": "patch"}
-    guest.status.body[failure_history.KEY] = {"undone": [("app", "3"), ("added", "2"), ("lib", "2")]}
+    guest.versions = guest.versions.undoing([("app", "3"), ("added", "2"), ("lib", "2")], "rollback")
     assert recent_updates.of(SimpleNamespace(cached={}.get), guest.status) == ([replacement] if check is None else [])
 
 

@@ -13,6 +13,7 @@ from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import confirmation, failure_history, repair_check
+from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.downgrades.stored_guest import APP, TLS, Guest
@@ -157,7 +158,9 @@ def test_one_failing_probe_keeps_a_symptom_and_only_all_can_end_it(
     guest: Guest, probes: list[bool | None], more: Fields, states: list[str]
 ) -> None:
     guest.damage()
-    check = guest.orders.add("check", {"probes": [{"name": "tcp", "healthy": one} for one in probes]} | more)
+    report = {"probes": [{"name": "tcp", "healthy": one} for one in probes]} | more
+    parent = guest.add_downgrade(Progress(), probes=[Probe(kind="tcp", port=80)])
+    check = guest.orders.add("check", report, parent_id=parent.id)
     assert list(symptoms.read(None, guest.machine, check, [symptoms.DAMAGE, symptoms.PROBES], NOW).values()) == states
 
 

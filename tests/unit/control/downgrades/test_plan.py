@@ -181,7 +181,7 @@ def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> N
     node.patch()
     (snapshot,) = node.http.get("/api/snapshots").json()["items"]
     preview = node.http.get(f"/api/snapshots/{snapshot['id']}/rollback").json()
-    assert "keep all data, run 'nanny-ops patch downgrade web1'" in preview["warnings"][0]
+    assert "without a rollback, run 'nanny-ops patch downgrade web1'" in preview["warnings"][0]
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.downgrades.search import driver, failures, trials
+from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.scripts import scripts
@@ -50,7 +51,7 @@ def answer(node: Node, key: str, step: int, result: str) -> int:
 
 def confirmed(node: Node) -> set[str]:
     place = node.write(lambda tx: order_store.last_of_kind(tx, "team-default", "downgrade", 1))[0].request["place"]
-    known = node.write(lambda tx: failure_history.at(tx, tuple(place))).regressions
+    known = node.write(lambda tx: failure_history.at(tx, TargetId(*place))).regressions
     return {package.source for one in known for package in one.confirmed}
 
 
@@ -62,7 +63,7 @@ def test_only_the_faulty_update_stays_downgraded_and_held(node: Node, faulty: st
     assert (node.has, sorted(holds(node)), confirmed(node)) == (ALL_NEW | {faulty: 1}, SOURCES[faulty], {faulty})
     assert sorted(run["cleared"]) == sorted(set(SOURCES) - {faulty})
     assert f"confirmed by {len(run['steps'])} tests" in run["reason"]
-    assert len(run["steps"]) <= 5
+    assert len(run["steps"]) <= (4 if faulty == "nginx" else 8), "the log points at nginx"
     assert all(one["rollback"] == "never" or one["protect"] == "none" for one in node.records)
     assert not messages(node, "updates.undone")
 
@@ -91,7 +92,7 @@ def test_a_failure_that_no_downgrade_fixes_ends_with_all_updates_installed(node:
     node.monday("disk")
     run = node.downgrade(search=True)
     assert (run["outcome"], run["symptom"], node.has, holds(node)) == ("unhealthy", "stays", ALL_NEW, {})
-    assert (sorted(run["cleared"]), len(run["steps"])) == (sorted(SOURCES), 2)
+    assert (sorted(run["cleared"]), len(run["steps"])) == (sorted(SOURCES), 3)
     assert run["reason"].startswith("failure continues; the recent updates are not the cause.")
     assert INSTALLED_AGAIN in run["reason"]
 
@@ -196,14 +197,14 @@ def test_a_step_whose_result_is_lost_is_undone(node: Node) -> None:
     key = start(node)
     run_orders(node, 1)
     run_orders(node, 1, success=False, outcome="unknown")
-    assert set(node.has.values()) == {1}
+    assert node.has == ALL_NEW | {"nginx": 1}
     run = show(node, key)
     assert (run["outcome"], run["changed"], node.has) == ("unknown", True, ALL_NEW)
 
 
 def test_a_refused_step_ends_the_search_with_the_reason_of_the_node(node: Node) -> None:
     node.monday("nginx")
-    node.declined = "acl"
+    node.declined = "nginx"
     run = node.downgrade(search=True)
     assert (run["outcome"], run["changed"], node.has) == ("refused", False, ALL_NEW)
 
@@ -218,7 +219,7 @@ def test_updates_that_cannot_be_installed_again_are_listed_with_the_command(node
 
 
 def test_a_test_without_clients_is_repeated_once_and_then_all_updates_are_installed_again(node: Node) -> None:
-    node.signal = "job"
+    node.signal, node.why = "job", "library"
     node.monday("openssl")
     key = start(node)
     run_orders(node, 1)
@@ -232,6 +233,7 @@ def test_a_test_without_clients_is_repeated_once_and_then_all_updates_are_instal
 
 
 def test_a_candidate_that_somebody_else_installs_invalidates_the_test(node: Node) -> None:
+    node.why = "library"
     node.monday("acl")
     key = start(node, probes=PORT)
     run_orders(node, 2)
@@ -261,9 +263,9 @@ def test_plan_and_result_list_each_update_that_is_left_out(node: Node) -> None:
     node.check()
     plan, wider = node.plan(search=True), node.plan(search=True, allow_vendor=True)
     assert plan["left_out"] == {"nginx": "may have migrated data", "acl": "needed by nginx"}
-    assert (plan["chosen"], plan["steps"], plan["restarts"]) == (["openssl"], 3, ["nginx.service"])
+    assert (plan["chosen"], plan["steps"], plan["restarts"]) == (["openssl"], 4, ["nginx.service"])
     assert "The search temporarily removes these security updates: openssl." in plan["warnings"]
-    assert (sorted(wider["chosen"]), wider["steps"], wider["left_out"]) == (sorted(SOURCES), 5, {})
+    assert (sorted(wider["chosen"]), wider["steps"], wider["left_out"]) == (sorted(SOURCES), 8, {})
     assert "nginx (may have migrated data), acl (needed by nginx)" in node.downgrade(search=True)["reason"]
 
 

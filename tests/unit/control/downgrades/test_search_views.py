@@ -89,7 +89,7 @@ def test_each_view_says_that_the_holds_of_a_running_search_are_temporary(
     admin: Admin, console: TestClient, signal: str
 ) -> None:
     node = admin.node
-    node.signal = signal
+    node.signal, node.why = signal, "library"
     node.monday("nginx")
     key = at_second_question(node)
     for text in (said("status"), said("guest show web1")):
@@ -188,7 +188,7 @@ def test_the_history_tells_a_reinstallation_from_a_downgrade(node: Node, console
     node.monday("disk")
     node.downgrade(search=True)
     page = console.get(f"/console/guests/{guest(node)['id']}").text
-    assert [page.count(f">{label}</a>") for label in ("Downgrade", "Reinstallation")] == [1, 1]
+    assert [page.count(f">{label}</a>") for label in ("Downgrade", "Reinstallation")] == [2, 1]
 
 
 def test_the_console_offers_a_search_without_a_known_failure(node: Node, console: TestClient) -> None:
@@ -204,7 +204,7 @@ def test_the_request_in_the_manual_plans_a_search(node: Node) -> None:
     manual = (Path(__file__).parents[4] / "docs/reference/downgrades.md").read_text()
     ((path, body),) = re.findall(r"\}(/api/\S+)\" \\\n +--json '(.*)'", manual)
     plan = node.http.post(path, json=json.loads(body)).raise_for_status().json()
-    assert (plan["name"], plan["refusal"], plan["steps"]) == ("web1", "", 5)
+    assert (plan["name"], plan["refusal"], plan["steps"]) == ("web1", "", 7)
 
 
 def test_a_list_in_the_console_shows_a_single_further_name() -> None:

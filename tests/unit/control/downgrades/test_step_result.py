@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.downgrades.machine import Machine
-from nanny_ops.control.downgrades.progress import DowngradeSpec
+from nanny_ops.control.downgrades.progress import DowngradeSpec, SearchProgress
 from nanny_ops.control.downgrades.steps import Drafts
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
@@ -42,7 +42,8 @@ class Search:
 
         def place(tx: Any) -> Record:
             spec = order_store.find(tx, self.id).request_as(DowngradeSpec)
-            draft = replace(Drafts(tx, machine, spec, "admin", self.node.now).step(*named), parent_id=self.id)
+            draft = Drafts(tx, machine, spec, "admin", self.node.now).step(*named, SearchProgress())
+            draft = replace(draft, parent_id=self.id)
             return order_kind.record_of(order_service.place_step(tx, draft, str(self._steps), self.node.now))
 
         record = self.node.write(place)
@@ -61,10 +62,11 @@ class Search:
     def state(self) -> tuple[list[str], list[str], list[str]]:
         """Return the installed updates, the downgraded updates, and the held packages."""
         machine = self.machine()
-        own = failure_history.of(machine.status)
-        assert (own.damage, own.has_failed, own.undone_here_only) == (None, False, own.undone)
+        own = self.node.write(lambda tx: failure_history.at(tx, machine.place))
+        assert (own.damage, own.has_failed) == (None, False)
+        assert all(own.versions.row(one).is_local for one in own.undone)
         sources = [sorted(one.source for one in part) for part in (machine.updates, machine.downgraded)]
-        return sources[0], sources[1], [name for name, _ in own.held]
+        return sources[0], sources[1], sorted(name for name, _ in own.held)
 
 
 @pytest.fixture

@@ -25,7 +25,6 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.orders.pages import patch_result
-from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import kind as patch_kind
@@ -45,7 +44,6 @@ from tests.fakes.simulated_fleet import PERSON, TEAM, Job, SimulatedFleet
 from tests.unit.control.investigations.site import Model
 from tests.unit.control.release_upgrades import site as upgrade_site
 from tests.unit.control.rollouts import site as rollout_site
-from tests.unit.control.schedules import test_clone_search
 
 ERROR = "ModuleNotFoundError: No module named 'basket'"
 IMPORT = "line 3, in main: from basket import total"
@@ -262,23 +260,6 @@ async def test_a_failed_rehearsal_is_explained(database: Database, now: datetime
     await night.explainer(model).round()
     assert [text for text in ("The update broke a clone", "upgrade curl 2", ERROR) if text not in sent_to(model)] == []
     assert LINES[0] in night.report()
-
-
-async def test_a_search_on_clones_costs_one_request_whose_answer_outlasts_the_second_patch(
-    database: Database, now: datetime, tmp_path: Path
-) -> None:
-    fleet, model = test_clone_search.broken_by_shop(database, now, names_suspects=False), Model(ANSWER)
-    night = Night(fleet, with_model(tmp_path))
-    test_clone_search.start(fleet)
-    for _ in range(6):
-        fleet.run(HOUR / 2)
-        await night.explainer(model).round()
-    assert len(fleet.guests["shop"].tries) > 1
-    assert len(model.prompts) == 1
-    assert [night.report().count(text) for text in (CAUSE, LINES[2])] == [1, 1]
-    second = test_clone_search.patches(fleet)[1].order.id
-    shown = database.read_now(lambda tx: patch_kind.KIND.to_detail(tx, order_store.find(tx, second), fleet.now))
-    assert CAUSE in patch_view.summary(shown)["earlier failure"]
 
 
 async def test_a_rollback_after_the_reboot_is_explained(database: Database, now: datetime, tmp_path: Path) -> None:

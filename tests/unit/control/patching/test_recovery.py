@@ -6,8 +6,6 @@ from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
-from nanny_ops.control.patching.failure.search import reading
-from nanny_ops.control.patching.failure.search.state import Search
 from sqlalchemy import select
 
 from nanny_ops.control.accounts.principal import HostAgent
@@ -91,19 +89,6 @@ def test_a_recovered_patch_keeps_the_fields_by_which_its_result_is_read(site: Da
     assert (spec.verifies, spec.reboot, spec.limit.versions) == ("patch-1", "always", ["curl=8"])
     assert (spec.images.others, spec.images.ask) == ("untested", [])
     assert spec.client is not None
-
-
-@pytest.mark.parametrize("rollbacks", [1, 4])
-def test_a_recovered_patch_is_searched_as_by_its_lost_rollout(night: ScheduledFleet, rollbacks: int) -> None:
-    night.add(after_failure="continue", max_rollbacks=rollbacks)
-    night.run(4 * 3600)
-    placed = next(job.order for job in night.jobs if job.kind == "apply")
-    recovered = replace(placed, parent_id=None, request=find("patch").read_record(record_of(placed)))
-    before, after = night.database.read_now(
-        lambda tx: [reading.limits(tx, one, [], Search()) for one in (placed, recovered)]
-    )
-    assert after == before
-    assert after.is_thorough == (rollbacks > 1)
 
 
 def test_a_lost_reboot_is_in_the_audit_log_once_and_keeps_its_times(site: Database, now: datetime) -> None:

@@ -125,10 +125,10 @@ def test_a_manual_patch_that_installs_nothing_moves_no_hold(sim: PackagedFleet, 
     shop = sim.guests["shop"]
     shop.names_suspects, shop.needs["libssl"] = False, "cart"
     sim.order("shop")
-    before = sim.history("shop").search
+    before = sim.history("shop").versions
     assert before.held == [("cart", "2")]
     sim.order("shop", **options)
-    assert (shop.has, sim.history("shop").search) == ({"libssl": 1, "cart": 1}, before)
+    assert (shop.has, sim.history("shop").versions) == ({"libssl": 1, "cart": 1}, before)
     sim.run(0)
     assert "Held versions stay pinned: cart=2." in said("guest exclude shop")
     sim.run(600)

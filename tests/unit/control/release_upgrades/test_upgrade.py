@@ -152,7 +152,7 @@ def test_an_upgrade_that_leaves_its_guest_unhealthy_marks_it_for_repair_and_blam
     finish(fleet, place(fleet), now, "unhealthy")
     (found,) = change(fleet, lambda tx: failure_history.of_team(tx, TEAM)).values()
     assert found.damage is not None
-    assert list(found.search.held) == []
+    assert found.held == []
 
 
 def test_a_refused_upgrade_updates_the_table_and_shows_its_blockers(fleet: TestClient) -> None:

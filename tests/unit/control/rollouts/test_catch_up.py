@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.patching.failure.version_table import VersionTable
 from nanny_ops.control.rollouts import verification, window
 from nanny_ops.control.rollouts.repeat import catch_up
 from nanny_ops.control.rollouts.store import rollout_store
@@ -17,7 +18,7 @@ pytestmark = pytest.mark.safeguard
 
 
 DOWNLOAD = {"left": [{"name": "vim", "why": "excluded"}, {"name": "app", "why": "not_fetched"}]}
-HOLDS = FailureHistory(undone=[("app", "2")])
+HOLDS = FailureHistory(versions=VersionTable().undoing([("app", "2")], "rollback"))
 
 
 @pytest.mark.parametrize(
@@ -55,17 +56,15 @@ def test_the_last_report_limits_the_repetitions(
     [
         ("", DOWNLOAD, HOLDS, False),
         ("partly", DOWNLOAD, HOLDS, True),
-        ("partly clone", DOWNLOAD, FailureHistory(), True),
+        ("failed partly", DOWNLOAD, HOLDS, True),
         ("partly", {}, HOLDS, False),
         ("partly", DOWNLOAD, FailureHistory(damage=Damage(order_id="p0", text="It is down.")), False),
         ("partly passed", DOWNLOAD, HOLDS, False),
         ("failed", DOWNLOAD, HOLDS, False),
-        ("partly failed", DOWNLOAD, HOLDS, True),
-        ("partly failed", DOWNLOAD, FailureHistory(), False),
-        ("partly failed failed", DOWNLOAD, HOLDS, False),
+        ("partly failed", DOWNLOAD, HOLDS, False),
     ],
 )
-def test_a_guest_catches_up_only_if_it_is_sound_lacks_updates_and_any_suspect_is_held(
+def test_a_guest_catches_up_only_if_it_is_sound_and_its_last_patch_was_incomplete(
     orders: Orders, tries: str, report: dict[str, Any], own: FailureHistory, is_wanted: bool
 ) -> None:
     for key in ("p0", "p1", "p2"):

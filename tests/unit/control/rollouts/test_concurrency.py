@@ -257,15 +257,13 @@ def test_a_guest_begins_only_if_its_ring_each_untried_version_and_each_storage_h
         ("patch", [{"kind": "services"}], False),
         ("watch", [{"kind": "services"}], True),
         ("watch", [], False),
-        ("clone", [], True),
     ],
 )
-def test_only_a_watch_of_services_or_a_try_on_a_clone_leaves_its_place_to_another_guest(
+def test_only_a_watch_of_services_leaves_its_place_to_another_guest(
     orders: Orders, monkeypatch: pytest.MonkeyPatch, state: str, probes: list[Any], admits: bool
 ) -> None:
     monkeypatch.setattr(rollout_store, "in_state", lambda *_: [target(state="running")] * 2)
     monkeypatch.setattr(watched, "among", lambda _tx, keys: set(keys) if state == "watch" else set())
-    monkeypatch.setattr(concurrency, "is_on_clone", lambda *_: state == "clone")
     run = orders.run(policy={"mode": "apply", "probes": probes})
     run.ring.concurrency = 2
     assert concurrency.of(run, None).admits(target(position=1)) is admits

@@ -7,7 +7,8 @@ import pytest
 
 from nanny_ops.control.patching import reboot
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.rollouts import follow_up, verification
+from nanny_ops.control.rollouts import follow_up
+from nanny_ops.control.rollouts.repair import choice
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.patch_report import Interrupted, Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
@@ -124,7 +125,7 @@ def test_a_guest_that_does_not_come_back_is_rolled_back_with_a_suspect(
     assert sim.jobs[2].order.request["start"]
     assert codes(sim, key, "db") == ["rolled_back"]
     assert sim.targets(key)["db"].verdict.breakage.package == "base-files"
-    assert histories(sim)[0].search.held == [("base-files", "13.8+deb13u1")]
+    assert histories(sim)[0].held == [("base-files", "13.8+deb13u1")]
 
 
 @pytest.mark.parametrize("starts", [False, True])
@@ -172,7 +173,7 @@ def test_such_a_guest_is_rolled_back_if_the_check_finds_it_broken(sim: Simulated
     db.reported = {"end": "out_of_sight", "watch": Watch(result="unknown")}
     db.probed = BROKEN
     key = play(sim)
-    assert kinds(sim) == ["apply", "dry-run", "rollback", "dry-run"]
+    assert kinds(sim) == ["apply", "dry-run", "undo", "rollback", "dry-run"]
     assert codes(sim, key, "db") == ["rolled_back"]
 
 
@@ -180,8 +181,9 @@ def test_such_a_guest_is_rolled_back_if_the_check_finds_it_broken(sim: Simulated
 def test_a_broken_guest_that_has_moved_is_rolled_back_by_the_rollout(sim: SimulatedFleet, db: Machine) -> None:
     db.outcome = "rollback_failed"
     db.reported = BROKEN | {"end": "broken_and_moved", "rolled_back": False}
+    db.probed = BROKEN
     key = play(sim)
-    assert kinds(sim) == ["apply", "rollback", "dry-run"]
+    assert kinds(sim) == ["apply", "undo", "rollback", "dry-run"]
     assert codes(sim, key, "db") == ["rolled_back"]
     assert histories(sim)[0].damage is None
 
@@ -200,7 +202,7 @@ def test_a_rollback_that_its_job_could_not_check_is_checked(sim: SimulatedFleet,
 def test_a_loss_after_the_reboot_that_stays_clears_the_updates(sim: SimulatedFleet, db: Machine, undo_losses) -> None:
     db.probed = db.probed_after_rollback = BROKEN
     key = play(sim, reboot="always", policy=WATCHED | {"undo_losses": undo_losses})
-    assert kinds(sim) == ["apply", "reboot", "dry-run", "rollback", "dry-run"]
+    assert kinds(sim) == ["apply", "reboot", "dry-run", "undo", "rollback", "dry-run"]
     assert sim.jobs[2].order.request.get("undo_losses", False) is undo_losses
     assert ("the updates are not its cause" in sim.targets(key)["db"].reason) is undo_losses
 
@@ -209,7 +211,7 @@ def test_a_rollback_that_is_blocked_is_ordered_again(sim: SimulatedFleet, db: Ma
     db.probed = BROKEN
     db.prevented = {"rollback": [("blocked", "")]}
     key = play(sim, reboot="always")
-    assert kinds(sim)[3:] == ["rollback", "rollback", "dry-run"]
+    assert kinds(sim)[3:] == ["undo", "rollback", "rollback", "dry-run"]
     assert codes(sim, key, "db") == ["rolled_back"]
 
 
@@ -377,4 +379,4 @@ def test_no_guest_is_rolled_back_if_the_time_of_its_patch_is_unknown(
 ) -> None:
     report = {"end": "out_of_sight", "protection": Protection(kind="snapshot", name="nanny-1", ours=True)}
     orders.add("p0", report, finished_at=orders.now if has_ended else None)
-    assert verification.may_roll_back(orders.run(policy=WATCHED), target()) is is_allowed
+    assert choice.is_possible(orders.run(policy=WATCHED), target()) is is_allowed

@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.control.patching import carried_baseline
 from nanny_ops.control.reports import subject as report_subject
-from nanny_ops.protocol.patch_report import Watch
+from nanny_ops.protocol.patch_report import Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS, HEALTHY, WATCHED, codes, watch_all
@@ -34,7 +34,8 @@ def is_over(sim: SimulatedFleet, key: str) -> bool:
 
 
 @pytest.mark.safeguard
-def test_a_guest_that_fails_after_its_watch_is_reported_and_not_rolled_back(sim: SimulatedFleet) -> None:
+def test_a_guest_that_fails_after_its_watch_and_has_no_remedy_is_reported(sim: SimulatedFleet) -> None:
+    sim.machines["db"].protection = Protection(kind="backup", name="local:backup/1")
     key = sim.start(rings=CANARY, **TERMS)
     sim.run(600)
     assert (sim.get(key).state, sim.get(key).verdict_counts, is_over(sim, key)) == ("baking", {"success": 6}, False)

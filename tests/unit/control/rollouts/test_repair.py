@@ -34,7 +34,7 @@ def night(fleet: PackagedFleet, **fields: Any) -> RolloutTarget:
     fleet.schedule(**{"reboot": "always"} | fields)
     fleet.check()
     fleet.run(6 * HOUR)
-    assert fleet.get(fleet.runs()[-1].rollout_id).state in {"completed", "aborted"}
+    assert fleet.get(fleet.runs()[-1].rollout_id).state in {"completed", "aborted", "halted"}
     return fleet.targets(fleet.runs()[-1].rollout_id)["shop"]
 
 

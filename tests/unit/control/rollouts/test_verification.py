@@ -1,4 +1,4 @@
-"""The check after a reboot: it may roll a guest back, and that rollback is proven too."""
+"""The check after a reboot: without saved packages it may roll a guest back, and that rollback is proven too."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.rollouts import verification
+from nanny_ops.control.rollouts.repair import choice
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
@@ -41,7 +41,7 @@ def play(sim: SimulatedFleet, **more: Any) -> tuple[str, list[str]]:
 
 def test_a_guest_that_its_reboot_breaks_is_rolled_back_and_checked_again(sim: SimulatedFleet, db) -> None:
     key, kinds = play(sim)
-    assert kinds == ["apply", "reboot", "dry-run", "rollback", "dry-run"]
+    assert kinds == ["apply", "reboot", "dry-run", "undo", "rollback", "dry-run"]
     assert (sim.targets(key)["db"].outcome, codes(sim, key, "db")) == ("rolled_back", ["rolled_back"])
     assert "as healthy as before" in sim.targets(key)["db"].reason
 
@@ -62,7 +62,7 @@ def test_a_rollback_that_the_node_refuses_leaves_the_guest_degraded(sim: Simulat
 def test_a_guest_whose_updated_project_has_outside_data_is_not_rolled_back(sim: SimulatedFleet, db) -> None:
     db.reported = HEALTHY | {"outside_data": ["media"]}
     key, kinds = play(sim)
-    assert (kinds[-1], codes(sim, key, "db")) == ("dry-run", ["failed_later", "state_outside"])
+    assert (kinds[-1], codes(sim, key, "db")) == ("undo", ["failed_later", "state_outside"])
 
 
 @pytest.mark.parametrize(("changed", "guards"), [([], [True]), (["/media/app.db"], [])])
@@ -122,11 +122,11 @@ def test_a_guest_goes_back_only_to_a_snapshot_of_the_same_night(
     assert bool(sim.begun("rollback")) is is_rolled_back
 
 
-def test_a_guest_that_breaks_while_it_bakes_is_not_rolled_back(sim: SimulatedFleet, db) -> None:
+def test_a_guest_that_breaks_while_it_bakes_gets_the_same_remedies(sim: SimulatedFleet, db) -> None:
     db.probed = HEALTHY
     sim.later(400, lambda _: setattr(db, "probed", BROKEN))
     key, kinds = play(sim, select={"names": ["db", "wiki"]}, rings=[{"names": ["db"], "bake_seconds": 600}])
-    assert "rollback" not in kinds
+    assert kinds[-3:] == ["undo", "rollback", "dry-run"]
     assert sim.get(key).state == "halted"
 
 
@@ -219,9 +219,9 @@ def judge(sim: SimulatedFleet, step: str, hours_ago: dict[str, int]) -> str:
         (target,) = rollout_store.in_state(tx, run.progress, "running")
         target = replace(target, step=step, orders=TargetOrders(**ids))
         return {
-            "allowed": verification.may_roll_back(run, target),
-            "due": verification.is_rollback_due(target),
-            "urgent": verification.is_urgent(run, target),
+            "allowed": choice.is_possible(run, replace(target, orders=replace(target.orders, rollback=""))),
+            "due": choice.is_due(target),
+            "urgent": choice.is_urgent(run, target),
         }
 
     return " ".join(word for word, holds in sim.database.write_now(ask).items() if holds)

@@ -11,8 +11,6 @@ from typing import Any
 import httpx
 import pytest
 from fastapi.testclient import TestClient
-from nanny_ops.control.patching.failure.search.pool import Pool
-from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Search
 from sqlalchemy import delete
 from typer.testing import CliRunner, Result
 
@@ -26,7 +24,8 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES, FailureHistory
+from nanny_ops.control.patching.failure.version_table import Failure, VersionTable
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import schedule_service
@@ -218,13 +217,11 @@ def test_a_second_verdict_on_the_failed_patch_keeps_the_release(held: PackagedFl
 
 def test_a_release_gives_a_guest_that_was_given_up_one_more_try() -> None:
     pool = [("a", "1"), ("b", "1"), ("c", "1")]
-    before = FailureHistory(
-        in_a_row=MAX_FAILURES + 1,
-        search=Search(pools=[Pool(sources=[[one] for one in pool], lead=pool[:2])], failures=1),
-    )
+    failure = Failure(sources=[[one] for one in pool], suspects=pool[:2])
+    before = FailureHistory(in_a_row=MAX_FAILURES + 1, versions=VersionTable().after_failure(failure))
     after = before.releasing([("a", "1")])
     assert (before.is_hopeless, after.is_hopeless) == (True, False)
-    assert (after.search.held, after.search.pools[0].has_cause) == ([("b", "1")], False)
+    assert after.held == [("b", "1")]
     assert before.releasing([("other", "1")]) == before
 
 

@@ -4,7 +4,6 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from nanny_ops.control.patching.failure.search.state import Search
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
@@ -302,9 +301,9 @@ def test_only_a_patch_that_runs_updaters_is_told_of_a_suspect_release(site: Site
         spec = PatchSpec(mode="apply", **terms)
         return site.sim.database.read_now(lambda tx: withholding.apply(tx, TEAM, place, spec, site.sim.now)).updaters
 
-    place, search = TargetId("lab", "lxc:103"), Search(found=[(as_package("notes"), "1.1")])
+    place, faulty = TargetId("lab", "lxc:103"), [(as_package("notes"), "1.1")]
     site.check()
-    site.sim.database.write_now(lambda tx: failure_history.record_tries(tx, place, search))
+    site.sim.database.write_now(lambda tx: failure_history.blame_downgraded(tx, place, faulty, ()))
     assert plan(updaters=UpdaterPlan(), run_updaters=True).why_left("notes", has_snapshot=True) == "suspect"
     assert plan(updaters=UpdaterPlan()) == UpdaterPlan()
     assert plan(run_updaters=True) is None

@@ -302,6 +302,22 @@ def test_reboot_killed_after_shutdown_leaves_a_pending_start(tmp_path: Path) -> 
     assert (stage.execute().outcome, stage.programs.orders.count("shutdown")) == ("ok", 1)
 
 
+def test_reboot_killed_before_its_request_asks_again(tmp_path: Path) -> None:
+    node = GuestNode()
+    stage = Stage(tmp_path, node)
+
+    def die(_method: str, path: str) -> None:
+        if path.endswith("/shutdown"):
+            raise KeyboardInterrupt
+
+    node.before = die
+    with pytest.raises(KeyboardInterrupt):
+        stage.execute()
+    assert (stage.begun, node.running) == (True, True)
+    node.before = lambda _method, _path: None
+    assert (stage.execute().outcome, stage.programs.orders[-2:], stage.pending) == ("ok", ["shutdown", "start"], [])
+
+
 def test_pmxcfs_is_asked_for_the_quorum(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(quorum, "of_files", lambda _root=None: True)
     assert Stage(tmp_path, GuestNode(quorate=False)).execute().outcome == "ok"

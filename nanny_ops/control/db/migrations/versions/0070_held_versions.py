@@ -15,6 +15,7 @@ def upgrade() -> None:
         sa.Column("scope", sa.String(64), nullable=False),
         sa.Column("target", sa.String(128), nullable=False),
         sa.Column("position", sa.Integer, nullable=False, autoincrement=False),
+        sa.Column("team_id", sa.String(64), nullable=False),
         sa.Column("package", sa.Text, nullable=False),
         sa.Column("version", sa.Text, nullable=False),
         sa.Column("evidence", sa.String(16), nullable=False),

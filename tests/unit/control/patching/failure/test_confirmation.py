@@ -8,6 +8,7 @@ from nanny_ops.control.patching.failure import confirmation
 from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.patching.failure.version_table import VersionTable
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.regression import Regression
 from nanny_ops.protocol.text.clock import stamp
@@ -40,5 +41,5 @@ def test_only_a_success_after_one_ordered_downgrade_confirms_the_update(
         )
         for name, hours in downgrades.items()
     ]
-    own = FailureHistory(downgraded=[(name, "2") for name in ("old", "app", "lib")])
+    own = FailureHistory(versions=VersionTable().undoing([(name, "2") for name in ("old", "app", "lib")], "downgrade"))
     assert [one.name for one in confirmation.at_end(own, known, done)] == confirmed

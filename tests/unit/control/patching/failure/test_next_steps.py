@@ -4,18 +4,19 @@ from typing import Any
 from unittest.mock import Mock, patch
 
 import pytest
-from nanny_ops.control.patching.failure.search.state import Search
 
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.version_table import VersionTable
 from nanny_ops.control.patching.store import patch_store
 
 
 def advice(**request: Any) -> list[str]:
     order = Mock(vmid=101, request_as=lambda record: record(mode="apply", **request))
+    own = FailureHistory(versions=VersionTable().blaming([("shop", "2")]))
     with patch.object(status_update, "guest_in_command", return_value="101"):
-        found = next_steps._by_hand(Mock(), order, FailureHistory(search=Search(found=[("shop", "2")])), 3)
+        found = next_steps._by_hand(Mock(), order, own, 3)
     return list(found.values("action"))
 
 

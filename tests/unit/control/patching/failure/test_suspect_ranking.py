@@ -1,11 +1,11 @@
-"""The order of the suspects of a failed patch, and what the search holds back from it."""
+"""The order of the suspects of a failed patch, and which of them are held."""
 
 import pytest
-from nanny_ops.control.patching.failure.search.evidence import pool_of
-from nanny_ops.control.patching.failure.search.state import Search
 
+from nanny_ops.control.patching.failure import failed_versions
 from nanny_ops.control.patching.failure.boot_suspects import BOOT
 from nanny_ops.control.patching.failure.suspect_ranking import rank
+from nanny_ops.control.patching.failure.version_table import VersionTable
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Suspect
 
@@ -28,15 +28,15 @@ def test_named_packages_come_first_and_those_that_run_elsewhere_last() -> None:
     assert [name for name, _ in ranking.versions] == ["nginx", "vim", "curl"]
 
 
-def test_the_first_source_that_takes_part_in_the_boot_is_held_and_then_the_next() -> None:
+def test_the_first_source_that_takes_part_in_the_boot_is_held_and_after_a_second_failure_all_are() -> None:
     ranking = rank(changes(CURL, GRUB, *SYSTEMD), for_boot("systemd", "grub-pc", "udev"), ())
     assert ranking.versions == [*SYSTEMD, GRUB, CURL]
     assert not ranking.is_guess
-    search = Search().after_failure(pool_of(ranking, [], {}))
-    assert search.held == SYSTEMD
+    table = VersionTable().after_failure(failed_versions.of(ranking, [], {}))
+    assert table.held == SYSTEMD
 
-    search = search.after_failure(pool_of(rank(changes(CURL, GRUB), for_boot("grub-pc"), ()), [], {}))
-    assert search.held == [*SYSTEMD, GRUB]
+    table = table.after_failure(failed_versions.of(rank(changes(CURL, GRUB), for_boot("grub-pc"), ()), [], {}))
+    assert (table.blamed, {*table.held}) == ([GRUB, *SYSTEMD], {*SYSTEMD, GRUB, CURL})
 
 
 def test_a_boot_suspect_that_the_patch_has_not_installed_is_passed_over() -> None:
@@ -46,14 +46,14 @@ def test_a_boot_suspect_that_the_patch_has_not_installed_is_passed_over() -> Non
 def test_a_new_kernel_is_held_by_the_package_that_brings_it() -> None:
     meta = ("linux-image-amd64", "6.1.140-1")
     patch = [*changes(CURL, meta), PackageChange(name="linux-image-6.1.0-37-amd64", version=meta[1], action="install")]
-    pool = pool_of(rank(patch, for_boot("linux-image-6.1.0-37-amd64"), ()), patch, {})
-    assert (pool.lead, pool.versions) == ([meta], [meta, CURL])
+    failure = failed_versions.of(rank(patch, for_boot("linux-image-6.1.0-37-amd64"), ()), patch, {})
+    assert (failure.suspects, failure.versions) == ([meta], [meta, CURL])
 
 
 def test_on_weak_evidence_the_packages_are_tried_without_any_application_or_image() -> None:
     releases = [("app:wiki", "3"), ("image:redis:7", "sha256:1")]
     patch = changes(CURL, GRUB, *releases)
-    assert pool_of(rank(patch, [Suspect(name="curl", why="library")], ()), patch, {}).lead == releases
+    assert failed_versions.of(rank(patch, [Suspect(name="curl", why="library")], ()), patch, {}).suspects == releases
 
 
 @pytest.mark.parametrize(

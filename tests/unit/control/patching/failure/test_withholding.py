@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from nanny_ops.control.patching.failure.search.state import Search
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.target_id import TargetId
@@ -84,15 +83,15 @@ def test_a_repair_finishes_the_half_installed_suspect_and_leaves_those_of_other_
     site.order("app", exclude=["vim"])
     site.order("other", mode="dry-run")
     site.run(60)
-    site.database.write_now(lambda tx: failure_history.record_tries(tx, OTHER, Search(found=[("vim", "2")])))
+    site.database.write_now(lambda tx: failure_history.blame_downgraded(tx, OTHER, [("vim", "2")], ()))
     assert left(site) == ["openssl", "vim"]
     assert left(site, repair=True) == ["vim"]
 
 
 def test_only_a_patch_that_updates_images_is_told_of_a_suspect_digest(site: Site) -> None:
     suspect = ImageDigest(image="redis:7", digest="sha256:" + "2" * 64)
-    search = Search(found=[("image:redis:7", suspect.digest)])
-    site.database.write_now(lambda tx: failure_history.record_tries(tx, APP, search))
+    faulty = [("image:redis:7", suspect.digest)]
+    site.database.write_now(lambda tx: failure_history.blame_downgraded(tx, APP, faulty, ()))
     assert drafted(site, images=ImagePlan(), update_images=True).images.suspects == [suspect]
     assert drafted(site, images=ImagePlan()).images == ImagePlan()
     assert drafted(site, update_images=True).images is None
