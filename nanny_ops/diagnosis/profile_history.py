@@ -72,6 +72,13 @@ def updated(history: History | None, taken: Profile, at: datetime) -> History:
     return replace(history, entries=tuple(entries[:MAX_ENTRIES]))
 
 
+def after_repair(history: History) -> History:
+    """Return a history in which the return of what is missing now will not count as coming and going."""
+    return replace(
+        history, entries=tuple(replace(entry, missed=None) if entry.item.works else entry for entry in history.entries)
+    )
+
+
 def changes(history: History, now: Profile, at: datetime) -> list[tuple[Change, Entry | None]]:
     """Return how a profile differs from the last good state of each item, with that state's entry if it has one."""
     recent = [entry for entry in history.entries if at - entry.last <= KEPT]

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
-from typing import Any
+from typing import Any, Self
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
@@ -131,6 +131,12 @@ class PackagedFleet(ScheduledFleet):
         """Add a careful schedule whose first night begins in an hour."""
         self.call(window_service.create, window_request(cron="0 3 * * sat", duration_seconds=4 * 3600))
         self.add(**careful.schedule(fields) | {"select": {}})
+
+    def without_downgrades(self) -> Self:
+        """Let no update be reversible, so that the updates of a patch that is rolled back wait for the next run."""
+        for guest in self.guests.values():
+            guest.irreversible = set(guest.has)
+        return self
 
     def allow_rehearsals(self, *, is_allowed: bool = True) -> None:
         for node in ("pve1", "pve2"):

@@ -91,6 +91,8 @@ class PatchSpec(PatchOptions):
     restart_also: list[str] = field(default_factory=list)
     #: Only in stored orders: it has patched a clone, and says nothing about its guest.
     clone_only: bool = False
+    #: The packages that wait for the next run, because this run has rolled the guest back; see ``withholding``.
+    postponed: list[str] = field(default_factory=list)
     limit: VersionLimit | None = None
     snapshot_limits: SnapshotLimits | None = None
     downgrade: Downgrade | None = None

@@ -33,7 +33,7 @@ def record(tx: Tx, terms: RolloutTerms, target: Target, verdict: TargetVerdict) 
     orders = target.orders
     is_repaired = bool(orders.undone_check) or automatic.search_of(tx, patch) is not None
     if is_harmed or not is_repaired:  # the repair and its bisection have recorded what they hold
-        later_checks = [key for key in (orders.recheck, orders.probe) if key]
+        later_checks = [key for key in dict.fromkeys((orders.recheck, orders.probe, orders.undo)) if key]
         own = verdict.without("downgraded") if is_repaired else verdict
         failure_history.record(tx, patch, own, later_checks, is_present=done is not None or is_repaired)
     # A check on another node, or a repair, has ended the doubt for which its snapshot was kept.

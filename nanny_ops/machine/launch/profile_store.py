@@ -46,5 +46,12 @@ class ProfileStore:
                 if other.stat().st_mtime < oldest:
                     other.unlink()
 
+    def note_repair(self, vmid: int | None) -> None:
+        """Record that packages were changed back, which explains the return of a missing service. Raises OSError."""
+        if (history := self.read(vmid)) is not None:
+            atomic_file.replace(
+                self._path(vmid), profile_history.to_text(profile_history.after_repair(history)).encode()
+            )
+
     def _path(self, vmid: int | None) -> Path:
         return self.state_dir / FOLDER / (HOST if vmid is None else str(vmid))

@@ -37,6 +37,14 @@ def conclude(context: JobContext, stdout: bytes, *, changed: bool) -> None:
         context.notes.append(f"The profile of the target could not be kept on the node: {error.strerror}.")
 
 
+def note_repair(context: JobContext) -> None:
+    """Keep a service that fails with one update, and works without it, from counting as one that comes and goes."""
+    try:
+        ProfileStore(context.directory.parent.parent).note_repair(context.job.vmid)
+    except OSError as error:  # the result of the job matters more
+        context.log(error)
+
+
 def changes(context: JobContext) -> list[ServiceChange] | None:
     """Return what :func:`conclude` has recorded; None if nothing was compared."""
     return context.journal.facts.service_changes

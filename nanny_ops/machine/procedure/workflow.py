@@ -356,6 +356,7 @@ class Workflow:
             pins.settle(context, self._notes(run_result), packages_or_none(stdout) or ())
             listing.record(context, stdout)
         search_step.conclude(context, stdout)
+        comparison.note_repair(context)
 
     def _observe(self, stdout: bytes) -> None:
         """Do the job's part in the observation period of its target."""

@@ -6,9 +6,9 @@
    names. It is no problem in that part of the report or in a mail, unless a hindrance lasts; that is told once.
 3. What the admin has said of a guest holds for that guest and for no other, and a message comes before the next run
    when a copy or a successor appears. A rollback by the admin is such a word.
-4. A guest that an update has harmed lacks only that update in the morning, unless it was rolled back or has no room for
-   a snapshot, and the report names it. No night rolls a guest back twice. A night leaves one snapshot, with the
-   evening's packages, and at most one kept state for each downgrade or rollback.
+4. A guest that an update has harmed lacks only that update in the morning, unless ``_is_search_limited`` holds and
+   the report names it. No night rolls a guest back twice. A night leaves one snapshot, with the evening's packages,
+   and at most one kept state for each downgrade or rollback.
 5. Each write that a guest has acknowledged is in the guest, or in a snapshot or backup that a mail names.
 
 A guest is sound unless an update is harmful to it. No fault lasts longer than ten minutes, except those that
@@ -352,8 +352,12 @@ class Morning:
             yield Verdict.KEPT_UNTOLD if _missing(guest, *named) else Verdict.WRITES_KEPT, f"{_missing(guest)} records"
 
     def _is_search_limited(self, guest: Inside) -> bool:
-        """Return whether no search can follow a failure: it would risk a second rollback, or have no snapshot."""
-        return self._rollbacks(guest) > 0 or self._is_on_short_pool(guest)
+        """Return whether no search can follow a failure: it would risk a second rollback, or have no snapshot.
+
+        Nor can a search test a failure that only the clients of a guest see, if nothing points at one package.
+        """
+        is_hidden = guest.harm is Harm.REFUSES_CLIENTS and Trait.NO_CLUE in guest.traits
+        return self._rollbacks(guest) > 0 or self._is_on_short_pool(guest) or is_hidden
 
     def _limits(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if self._rollbacks(guest) > self._allowed_rollbacks(guest):

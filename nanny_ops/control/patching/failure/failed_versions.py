@@ -1,6 +1,6 @@
 """Divide the ranked versions of a failed patch by their source packages, and choose those to hold."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
@@ -14,8 +14,13 @@ from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PackageChange
 
 
-def of(ranking: Ranking, changes: Sequence[PackageChange], sources_by_name: Mapping[str, str]) -> Failure:
-    """Return the failure of ranked changes; ``sources_by_name`` has the source package of each installed package."""
+def of(
+    ranking: Ranking, changes: Sequence[PackageChange], sources_by_name: Mapping[str, str], tested: Collection[str] = ()
+) -> Failure:
+    """Return the failure of ranked changes; ``sources_by_name`` has the source package of each installed package.
+
+    The failure has outlasted the downgrade of the packages ``tested``, so any other update is the better guess.
+    """
     new = _dependencies(changes)
     sources: dict[tuple[str, str], Source] = {}
     for name, version in [one for one in ranking.versions if one not in new] or ranking.versions:
@@ -30,7 +35,9 @@ def of(ranking: Ranking, changes: Sequence[PackageChange], sources_by_name: Mapp
     releases = [version for version in failure.versions if not is_for_package_manager(version[0])]
     if 0 < len(releases) < len(failure.versions):  # the packages are installed without any application or image
         return replace(failure, suspects=releases)
-    return replace(failure, suspects=ranking.first_to_hold)
+    untested = [version for version in failure.versions if version[0] not in tested] if tested else []
+    first = [version for version in ranking.first_to_hold if version in untested]
+    return replace(failure, suspects=first or untested or ranking.first_to_hold)
 
 
 def source_names(tx: Tx, place: TargetId) -> dict[str, str]:

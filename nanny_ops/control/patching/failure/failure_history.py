@@ -37,6 +37,7 @@ from nanny_ops.control.patching.store import failure_history_store, package_stor
 from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.logic import health, step_end
+from nanny_ops.protocol.logic.remedy import Reason
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange
@@ -525,7 +526,7 @@ def _after(
     ranking, reports = rank(tx, patch, changes, looks), _reports(tx, patch, looks)
     if reports[-1].end == StepEnd.LOSS_STAYS and not health.blames_updates(reports[-1], reports[-1]):
         return new
-    failure = _failure(tx, patch, ranking, changes)
+    failure = _failure(tx, patch, ranking, changes, reports)
     if is_down and (old.damage is None or old.damage.is_only_doubt):
         new = replace(new, guesses=failure.sources_of(ranking.candidates))
     is_continued = bool(old.versions.untested)
@@ -538,8 +539,12 @@ def _after(
     )
 
 
-def _failure(tx: Tx, patch: StoredOrder, ranking: Ranking, changes: Sequence[PackageChange]) -> Failure:
-    return failed_versions.of(ranking, changes, failed_versions.source_names(tx, status_update.place(tx, patch)))
+def _failure(
+    tx: Tx, patch: StoredOrder, ranking: Ranking, changes: Sequence[PackageChange], reports: Sequence[PatchReport]
+) -> Failure:
+    sources = failed_versions.source_names(tx, status_update.place(tx, patch))
+    remedies = [one.remedies for one in reports if one.remedies and one.remedies.reason == Reason.INEFFECTIVE]
+    return failed_versions.of(ranking, changes, sources, {name for one in remedies for name in one.reversible})
 
 
 def _was_rebooted(patch: StoredOrder, report: PatchReport) -> bool:

@@ -24,6 +24,7 @@ from nanny_ops.protocol.updater import UpdaterPlan
 MAX_REASON = 1024
 #: For so long a patch leaves a suspect's package on a target that no check has looked at since, whatever the version.
 UNCHECKED_FOR = timedelta(days=2)
+_POSTPONED = "It waits for the next run, because this run has rolled the guest back."
 
 
 class ContinuingPatch(PatchRequest):
@@ -47,7 +48,14 @@ def apply(tx: Tx, team_id: str, place: TargetId, spec: PatchSpec, now: datetime)
         spec = replace(spec, images=of_images(spec.images, suspects, place))
     if spec.updaters is not None and spec.run_updaters:
         spec = replace(spec, updaters=of_updaters(spec.updaters, suspects, place))
-    return spec
+    return with_postponed(spec)
+
+
+def with_postponed(spec: PatchSpec) -> PatchSpec:
+    """Return a spec that also leaves its postponed packages. They are holds, since no admin has chosen them."""
+    held = {hold.name for hold in spec.held_back}
+    more = [Hold(name=name, reason=_POSTPONED, scope="guest") for name in spec.postponed if name not in held]
+    return replace(spec, held_back=[*spec.held_back, *more]) if more else spec
 
 
 def refresh(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:

@@ -13,7 +13,6 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.dependency import CLIENT
-from nanny_ops.protocol.downgrade import MAX_PACKAGES
 from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
@@ -86,5 +85,5 @@ def _what_to_undo(run: Run, target: Target) -> Undo:
     evidence = verification.report_of(run, orders.undo or orders.failed_check)
     if {loss.kind for loss in evidence.losses()} != {CLIENT}:
         return Undo(patch_id=orders.patch, reboots=bool(orders.reboot) and not verification.is_late(run, target))
-    suspects = [] if orders.undo else [one.name for one in evidence.suspects]
-    return Undo(patch_id=orders.patch, for_clients=True, suspects=suspects[:MAX_PACKAGES])
+    suspects = [] if orders.undo else [one.name for one in evidence.suspects[:1]]  # no bisection can follow
+    return Undo(patch_id=orders.patch, for_clients=True, suspects=suspects)

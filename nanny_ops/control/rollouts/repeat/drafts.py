@@ -5,6 +5,7 @@ from dataclasses import replace
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.failure import withholding
 from nanny_ops.control.patching.spec import PatchSpec, SnapshotLimits
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.rollouts import after_failure, verification, version_limit
@@ -30,7 +31,7 @@ def next_try(run: Run, target: Target, machine: Candidate, child: StoredOrder) -
     if record.rollbacks:
         spec, updates = _after_rollback(spec), rest.of(run, target)
         left |= (listed | updates.later) - updates.now - set(spec.excluded)
-    spec = replace(spec, exclude=[*spec.exclude, *sorted(filter(is_for_package_manager, left))])
+    spec = withholding.with_postponed(replace(spec, postponed=sorted(filter(is_for_package_manager, left))))
     if record.kept and spec.snapshot_limits:  # its job must not remove the way back to the evening
         spec = replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
     failed = order_store.find(run.tx, progress.failed_round(target).patch)

@@ -35,7 +35,7 @@ def of(run: Run, target: Target) -> Rest:
     # A new package comes only with the update that needs it.
     names = {name for name, _ in free} - {one.name for one in changes if one.action == "install"}
     reversible = _reversible(run, orders)
-    ranking = failure_history.rank(run.tx, patch, changes, [orders.failed_check] if orders.failed_check else [])
+    ranking = failure_history.rank(run.tx, patch, changes, [key for key in (orders.failed_check, orders.undo) if key])
     last = progress.record_of(target).try_of(patch.id)
     is_acquitted = last is not None and last.result == "loss_stays"  # any update that has a part in that is held
     now = (names & reversible) - (set() if is_acquitted else _suspected(ranking, reversible))

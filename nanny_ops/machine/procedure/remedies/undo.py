@@ -103,6 +103,7 @@ class UndoWorkflow(Workflow):
             run_result = replace(run_result, done=done)
             with suppress(OSError):
                 (context.directory / "stdout").write_bytes(stdout)
+            comparison.note_repair(context)
             pins.settle(context, note.read(stdout), ())
             start_period.after_undo(context, reporting.packages(context, ()), state.patch_id(context))
         if (changes := result.changes(context)) is not None and comparison.changes(context) is None:

@@ -15,7 +15,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import ClientResult, Intake, PatchReport, Watch
+from nanny_ops.protocol.patch_report import Intake, PatchReport, Watch
 from nanny_ops.protocol.report import ReportItem, WorkReport, as_text
 from nanny_ops.protocol.verdict import MAIN_FIELDS
 from tests.fakes.packaged_fleet import FAILED, SERVICE
@@ -69,12 +69,12 @@ def main_lines(tx: Tx, patch: StoredOrder) -> list[str]:
     return record_text.labelled(record.only(*MAIN_FIELDS, "planned"))
 
 
-def make(site: Site, guilty: str = "shop", kind: type = Fleet, rollbacks: int = 8, **traits: Any) -> Fleet:
+def make(site: Site, guilty: str = "shop", kind: type = Fleet, **traits: Any) -> Fleet:
     others = {} if kind is BreaksAtBoot else {"wiki": ALL}
     fleet = kind(site.database, site.now, {"shop": traits.pop("packages", ALL)} | others)
     fleet.publish(*ALL)
     vars(fleet.guests["shop"]).update(traits, broken_by={(name, 2) for name in guilty.split()})
-    fleet.schedule(max_rollbacks=rollbacks)
+    fleet.schedule()
     return fleet
 
 
@@ -101,14 +101,8 @@ def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
         ({"guilty": "libssl"}, ATTENTION, "security updates: libssl"),
         ({"needs": {"libxml": "shop"}}, ATTENTION, "security updates: libxml"),
         ({"intake": [Intake(kind="mail")]}, ATTENTION, "received data in the discarded period (mail)"),
-        (
-            {"intake": [Intake(kind="mail")], "names_suspects": False},
-            ATTENTION,
-            "data that another rollback could discard",
-        ),
-        ({"rollbacks": 3, "names_suspects": False}, ATTENTION, "the next run continues the search"),
         ({"kind": LosesByItself}, ATTENTION, "the updates are not the cause"),
-        ({"kind": BreaksAtBoot, "guilty": ""}, ROLLED_BACK, "enter that data again"),
+        ({"kind": BreaksAtBoot, "guilty": ""}, ROLLED_BACK, "check whether the guest received data"),
         ({"kind": BreaksAtBoot, "guilty": "", "takes_pins": False}, ATTENTION, "the failure appears only at a reboot"),
     ],
 )
@@ -152,44 +146,13 @@ def test_a_broken_guest_comes_first_with_its_whole_way_back_also_a_week_later(si
         assert [" ".join(item.lines).count(text) for text in (RESTORE, LOSSES)] == [1, 1]
 
 
-def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -> None:
-    fleet = make(site, scapegoat="libssl")
-    sent = night(site, fleet)
-    assert sent[-1]["title"] == 'Patch run "web": 1 guest rolled back, then updated; 1 more guest updated'
-    assert status(fleet) == []
-    tries = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries
-
-    def shown(tx: Tx) -> list[str]:
-        patches = [order_store.find(tx, one.order_id) for one in tries]
-        return [" ".join(main_lines(tx, patch)) for patch in patches]
-
-    for text in fleet.database.read_now(shown):
-        assert "No module named" in text
-        assert "shop 2" in text
-        assert "Cause: libssl" not in text
-
-
-def test_an_order_calls_a_proven_suspect_the_cause(site: Site) -> None:
-    fleet = make(site)
-    night(site, fleet)
-    first = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries[0]
-    patch = fleet.database.read_now(lambda tx: order_store.find(tx, first.order_id))
-    lines = fleet.database.read_now(lambda tx: main_lines(tx, patch))
+def test_no_report_keeps_a_suspect_that_the_bisection_has_cleared(site: Site) -> None:
+    fleet = make(site, scapegoat="libssl", has_saved_packages=True)
+    (mail,) = night(site, fleet)
+    assert ("Cause:      shop 2 (confirmed)" in mail["body"], status(fleet)) == (True, [])
+    first = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].orders["patch"]
+    lines = fleet.database.read_now(lambda tx: main_lines(tx, order_store.find(tx, first)))
     assert [line for line in lines if line.startswith("Cause: ")] == ["Cause: shop 2 (confirmed)"]
-
-
-def test_the_clients_of_an_earlier_try_are_not_forgotten(site: Site) -> None:
-    class Serves(Fleet):
-        def _result(self, job: Job) -> ResultMetadata:
-            found = super()._result(job)
-            if job.kind != "apply" or {change.name for change in found.package_list} != {"libssl", "libxml"}:
-                return found
-            clients = [ClientResult(name="blog", result="unwell", restarted=["php.service"], reason="It gives 500.")]
-            return replace(found, report=replace(found.report, clients=clients))
-
-    body = night(site, make(site, kind=Serves, names_suspects=False))[-1]["body"]
-    assert "php.service on blog" in body
-    assert "blog: It gives 500" in body
 
 
 class KeepsItsLoss(LosesByItself):
@@ -263,12 +226,3 @@ def test_the_data_of_a_report_names_a_broken_guest_whose_patch_has_succeeded(sit
     fleet.run(1800)
     (mail,) = site.queued()
     assert (mail["data"]["problems"], mail["data"]["to_repair"]) == ([], ["shop"])
-
-
-def test_a_search_is_not_said_to_go_on_while_runs_skip_its_guest(site: Site) -> None:
-    fleet = make(site, rollbacks=3, names_suspects=False)
-    night(site, fleet)
-    fleet.guests["shop"].has_snapshots = False
-    fleet.publish("a", breaks=("shop",))
-    fleet.order("shop")
-    assert "the next run continues the search" not in fleet.morning_report()

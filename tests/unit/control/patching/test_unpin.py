@@ -48,7 +48,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
     """An update of cart breaks shop; libssl has an unrelated security update. Wiki has neither package."""
     database = fleet.app.state.control.database
     database.write_now(lambda tx: tx.connection.execute(delete(guests)))
-    made = PackagedFleet(database, now, {"shop": ["libssl", "cart"], "wiki": ["vim"]})
+    made = PackagedFleet(database, now, {"shop": ["libssl", "cart"], "wiki": ["vim"]}).without_downgrades()
     made.publish("libssl")
     made.publish("cart", breaks=("shop",))
     monkeypatch.setattr(fleet.app.state.control, "clock", lambda: made.now)
@@ -133,20 +133,6 @@ def test_a_manual_patch_that_installs_nothing_moves_no_hold(sim: PackagedFleet, 
     assert "Held versions stay pinned: cart=2." in said("guest exclude shop")
     sim.run(600)
     assert shop.pins == ["cart=2"]
-
-
-def test_a_scheduled_try_that_installs_nothing_keeps_the_pin_of_the_suspect(sim: PackagedFleet) -> None:
-    shop = sim.guests["shop"]
-    shop.names_suspects, shop.needs["libssl"] = False, "cart"
-    sim.schedule()
-    sim.night()
-    sim.night()
-    assert sim.history("shop").search.still_suspected == [("cart", "2")]
-    sim.run(0)
-    place = TargetId("c", f"lxc:{sim.machines['shop'].vmid}")
-    assert sim.database.read_now(lambda tx: pinning.lasting(tx, TEAM, place, sim.now, with_search=False)) == BOTH
-    sim.call(hold_list.release, sim.suspects()["libssl"].id)
-    assert pins_after_sweep(sim) == []
 
 
 def test_an_order_of_a_user_removes_the_pins_of_an_open_search(failed: PackagedFleet) -> None:
@@ -316,7 +302,7 @@ def test_a_patch_without_updates_is_due_if_the_pins_would_cause_a_removal(
 
 
 def test_the_pin_of_a_security_update_that_is_confirmed_as_faulty_adds_no_item(sim: PackagedFleet) -> None:
-    sim.guests["shop"].broken_by = {("libssl", 2)}
+    vars(sim.guests["shop"]).update(broken_by={("libssl", 2)}, irreversible=set(), has_saved_packages=True)
     sim.schedule()
     sim.run(6 * 3600)
     assert "Security updates pinned" not in sim.morning_report()

@@ -375,8 +375,9 @@ def test_a_patched_guest_is_rebooted_only_if_that_is_wanted_and_safe(
 @pytest.mark.safeguard
 @pytest.mark.parametrize(("has_ended", "is_allowed"), [(True, True), (False, False)])
 def test_no_guest_is_rolled_back_if_the_time_of_its_patch_is_unknown(
-    orders: Orders, has_ended: bool, is_allowed: bool
+    orders: Orders, monkeypatch: pytest.MonkeyPatch, has_ended: bool, is_allowed: bool
 ) -> None:
+    monkeypatch.setattr(failure_history, "changes_of", lambda *_: [])
     report = {"end": "out_of_sight", "protection": Protection(kind="snapshot", name="nanny-1", ours=True)}
     orders.add("p0", report, finished_at=orders.now if has_ended else None)
     assert choice.is_possible(orders.run(policy=WATCHED), target()) is is_allowed

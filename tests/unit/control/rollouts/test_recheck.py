@@ -45,7 +45,7 @@ def test_a_guest_that_fails_after_its_watch_and_has_no_remedy_is_reported(sim: S
     rollout, verdict = sim.get(key), sim.targets(key)["db"].verdict
     assert (rollout.state, rollout.outcome, is_over(sim, key)) == ("completed", "partial", True)
     assert rollout.verdict_counts == {"degraded": 1, "success": 5}
-    assert (codes(sim, key, "db"), sim.begun("rollback")) == (["failed_later"], [])
+    assert (codes(sim, key, "db"), sim.begun("rollback")) == (["failed_later", "restorable"], [])
     assert with_fact(sim, key, "checked") == set(GUESTS) - {"db"}
     assert "'nanny-ops snapshot rollback 103'" in verdict.remedy("lxc:103", "")
     last_patch = max(job.end for job in sim.jobs if job.kind == "apply")

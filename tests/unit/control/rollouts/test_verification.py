@@ -177,7 +177,7 @@ def test_a_guest_that_was_started_while_its_rollback_waited_is_checked_first(
 @pytest.mark.parametrize(
     ("step", "hours_ago", "expected"),
     [
-        ("probe", {"patch": 0}, ""),
+        ("probe", {"patch": 0}, "allowed"),
         ("probe", {"patch": 3, "reboot": 1}, "allowed urgent"),
         ("probe", {"patch": 3, "reboot": 2}, "allowed"),
         ("probe", {"patch": 12, "reboot": 1}, ""),
@@ -185,7 +185,7 @@ def test_a_guest_that_was_started_while_its_rollback_waited_is_checked_first(
         ("probe", {"patch": 4, "reboot": 3, "failed_check": 2}, "allowed due"),
         ("probe", {"patch": 4, "reboot": 3, "failed_check": 3, "rollback": 1}, "allowed urgent"),
         ("probe", {"patch": 4, "reboot": 3, "failed_check": 3, "rollback": 2}, "allowed"),
-        ("patch", {"patch": 1, "failed_check": 1}, ""),
+        ("patch", {"patch": 1, "failed_check": 1}, "allowed"),
     ],
 )
 def test_the_last_orders_of_a_guest_say_whether_its_rollback_is_allowed_due_and_urgent(

@@ -1,4 +1,7 @@
-"""After a failure the careful nights go on: they hold back what broke, and leave out the guest that needs repair."""
+"""After a failure the careful nights go on: they hold back what broke, and leave out the guest that needs repair.
+
+These guests have no downgrades, so each failure costs a rollback.
+"""
 
 import re
 from dataclasses import asdict, replace
@@ -11,8 +14,8 @@ from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES
 from nanny_ops.control.patching.store import package_store
-from nanny_ops.control.schedules import hold_list, schedule_service
 from nanny_ops.control.schedules import preview as schedule_preview
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
@@ -25,7 +28,9 @@ LIBS = ["libc6", "libssl", "libxml"]
 @pytest.fixture
 def fleet(database: Database, now: datetime) -> PackagedFleet:
     """The guest shop has the most updates, so it is the first canary."""
-    made = PackagedFleet(database, now, {"shop": [*LIBS, "shop"], "wiki": LIBS, "mail": LIBS, "db": LIBS})
+    made = PackagedFleet(
+        database, now, {"shop": [*LIBS, "shop"], "wiki": LIBS, "mail": LIBS, "db": LIBS}
+    ).without_downgrades()
     made.publish(*LIBS)
     return made
 
@@ -127,7 +132,7 @@ def test_a_version_at_which_dpkg_stopped_is_named_and_held_but_only_once_while_h
 def test_a_guest_with_a_half_configured_package_gets_its_other_updates_and_then_the_newer_version(
     database: Database, now: datetime
 ) -> None:
-    fleet = PackagedFleet(database, now, {"only": ["grub", "libssl"]})
+    fleet = PackagedFleet(database, now, {"only": ["grub", "libssl"]}).without_downgrades()
     guest = fleet.guests["only"]
     fleet.publish("grub", "libssl")
     guest.stops_at["grub", 2] = True
@@ -155,45 +160,28 @@ def test_a_version_that_runs_well_elsewhere_is_held_back_only_where_it_broke(fle
     assert commands(fleet) == ["nanny-ops hold add libssl --guest 103 --reason '3 was rolled back on db' --days 7"]
 
 
-@pytest.mark.parametrize("culprit", ["app", "lib0", "lib3", "lib6"])
-def test_bisection_on_a_single_guest_finds_the_breaking_package(
-    database: Database, now: datetime, culprit: str
+@pytest.mark.parametrize(("culprit", "rollbacks", "held"), [("app", 1, 1), ("lib3", 2, 8)])
+def test_after_a_second_rollback_all_candidates_stay_held_for_the_admin(
+    database: Database, now: datetime, culprit: str, rollbacks: int, held: int
 ) -> None:
     packages = ["app", *(f"lib{number}" for number in range(7))]
-    fleet = PackagedFleet(database, now, {"only": packages})
+    fleet = PackagedFleet(database, now, {"only": packages}).without_downgrades()
     guest = fleet.guests["only"]
     fleet.publish(*packages)
     guest.broken_by, guest.names_suspects = {(culprit, 2)}, False
     fleet.schedule()
-    reports = [fleet.night() for _ in range(6)]
-    held = fleet.pending()["only"]
-    assert culprit in held
-    assert len(guest.rollbacks) <= MAX_FAILURES
-    assert held == [culprit] or (len(held) == 2 and "the search was abandoned" in reports[-1])
+    reports = [fleet.night() for _ in range(4)]
+    assert (culprit in fleet.pending()["only"], len(fleet.pending()["only"]), len(guest.rollbacks)) == (
+        True,
+        held,
+        rollbacks,
+    )
     assert all("Held: " in text for text in reports)
-
-
-def test_the_report_and_the_list_of_holds_give_the_same_end_while_a_search_runs_and_after_it_is_abandoned(
-    database: Database, now: datetime
-) -> None:
-    packages = [f"lib{number:02}" for number in range(32)]
-    fleet = PackagedFleet(database, now, {"only": packages})
-    fleet.publish(*packages, breaks=("only",))
-    fleet.guests["only"].names_suspects = False
-    fleet.schedule()
-    ends = []
-    for _ in range(MAX_FAILURES + 1):
-        text = fleet.night()
-        holds, _ = database.read_now(
-            lambda tx: hold_list.page(tx, [TEAM], 100, 0, fleet.now, ended=False, suspects=True, prefix="")
-        )
-        on_trial = {hold.on_trial for hold in holds}
-        ends.append((on_trial, "until the faulty update is found" in text, "until a newer version" in text))
-    assert (ends[0], ends[-1]) == (({True}, True, False), ({False}, False, True))
+    assert ("release one held update at a time" in reports[-1]) == (held > 1)
 
 
 def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database, now: datetime) -> None:
-    fleet = PackagedFleet(database, now, {"only": ["app"]})
+    fleet = PackagedFleet(database, now, {"only": ["app"]}).without_downgrades()
     fleet.schedule()
     for _ in range(MAX_FAILURES + 3):
         fleet.publish("app", breaks=("only",))
@@ -211,7 +199,7 @@ def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database,
 @pytest.mark.safeguard
 def test_a_broken_guest_and_its_partner_are_left_out_until_it_is_healthy(database: Database, now: datetime) -> None:
     packages = {"web1": [*LIBS, "app"], "web2": LIBS, "db": LIBS}
-    fleet = PackagedFleet(database, now, packages, web1="service-web", web2="service-web")
+    fleet = PackagedFleet(database, now, packages, web1="service-web", web2="service-web").without_downgrades()
     fleet.guests["web1"].has_snapshots = False
     fleet.publish("libssl")
     fleet.publish("app", breaks=("web1",))
@@ -265,7 +253,7 @@ def test_a_stored_schedule_waits_until_it_is_told_to_continue(fleet: PackagedFle
 def test_the_backup_of_a_failed_patch_expires_after_the_next_good_one_unless_its_node_has_refused(
     database: Database, now: datetime, refusal: str, left: int
 ) -> None:
-    fleet = PackagedFleet(database, now, {"only": ["app"]})
+    fleet = PackagedFleet(database, now, {"only": ["app"]}).without_downgrades()
     guest = fleet.guests["only"]
     guest.has_snapshots = False
     fleet.publish("app", breaks=("only",))
@@ -302,26 +290,10 @@ def test_without_a_suspect_from_the_node_the_report_names_what_no_other_guest_ha
     assert "Cause: shop 3 (a guess: no healthy" in fleet.night()
 
 
-def test_a_package_that_was_blamed_wrongly_is_installed_once_the_real_cause_is_held_back(
-    database: Database, now: datetime
-) -> None:
-    fleet = PackagedFleet(database, now, {"only": ["app", "libssl", "plugin", "vim"]})
-    guest = fleet.guests["only"]
-    fleet.publish("app", "libssl", "vim")
-    fleet.publish("plugin", breaks=("only",))
-    guest.scapegoat = "app"
-    fleet.schedule()
-    for _ in range(3):
-        fleet.night()
-    assert fleet.pending() == {"only": ["app", "plugin"]}
-    fleet.night()
-    assert (fleet.pending(), len(guest.rollbacks)) == ({"only": ["plugin"]}, 2)
-
-
 def test_a_fault_that_shows_only_at_a_start_is_not_installed_while_its_scapegoat_is_held_back(
     database: Database, now: datetime
 ) -> None:
-    fleet = PackagedFleet(database, now, {"only": ["app", "tzdata", "vim"]})
+    fleet = PackagedFleet(database, now, {"only": ["app", "tzdata", "vim"]}).without_downgrades()
     guest = fleet.guests["only"]
     fleet.publish("app", "vim")
     fleet.publish("tzdata", breaks=("only",))
@@ -329,7 +301,7 @@ def test_a_fault_that_shows_only_at_a_start_is_not_installed_while_its_scapegoat
     fleet.schedule()
     for _ in range(4):
         fleet.night()
-    assert (fleet.pending(), len(guest.rollbacks)) == ({"only": ["tzdata"]}, 2)
+    assert (guest.has["tzdata"], len(guest.rollbacks)) == (1, 2)
 
 
 def test_a_service_that_failed_is_restarted_only_by_the_runs_that_may_install_the_cause(fleet: PackagedFleet) -> None:
@@ -345,7 +317,7 @@ def test_a_service_that_failed_is_restarted_only_by_the_runs_that_may_install_th
 
 @pytest.mark.safeguard
 def test_an_admin_who_excludes_the_scapegoat_does_not_get_the_fault_either(database: Database, now: datetime) -> None:
-    fleet = PackagedFleet(database, now, {"only": ["app", "tzdata"]})
+    fleet = PackagedFleet(database, now, {"only": ["app", "tzdata"]}).without_downgrades()
     guest = fleet.guests["only"]
     fleet.publish("app")
     fleet.publish("tzdata", breaks=("only",))

@@ -8,9 +8,9 @@ sim = test_exclusion.sim
 
 def test_unchanged_clauses_are_left_out(sim):
     said("schedule add two sun 02:00")
-    changed = said("schedule change two --max-rollbacks 3")
-    assert "at most 3 rollbacks of a guest (was: " in changed
-    assert "at most 8 rollbacks of a guest)." in changed
+    changed = said("schedule change two --after-failure wait")
+    assert "After a failure" in changed
+    assert "snapshot" not in changed
     assert '"a failed web page or port causes a rollback" no longer applies.' in said(
         "schedule change two --no-undo-losses"
     )

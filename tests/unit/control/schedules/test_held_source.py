@@ -36,6 +36,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
     made.publish(*PACKAGES)
     shop = made.guests["shop"]
     shop.broken_by, shop.sources, shop.pinned = {("libweb", 2), ("cart", 2)}, {"libweb-common": "libweb"}, {"libms"}
+    shop.has_saved_packages = True
     made.schedule()
     made.check()
     made.run(6 * 3600)

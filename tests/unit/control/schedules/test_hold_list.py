@@ -55,7 +55,7 @@ def sim(fleet: TestClient, now: datetime) -> PackagedFleet:
 @pytest.fixture
 def held(sim: PackagedFleet) -> PackagedFleet:
     """The schedule has rolled shop back, and holds cart."""
-    sim.schedule()
+    sim.without_downgrades().schedule()
     sim.check()
     sim.run(6 * 3600)
     assert len(sim.guests["shop"].rollbacks) == 1
@@ -226,7 +226,7 @@ def test_a_release_gives_a_guest_that_was_given_up_one_more_try() -> None:
 
 
 def test_without_a_schedule_the_suspect_is_held_too(sim: PackagedFleet, fleet: TestClient, console: TestClient) -> None:
-    sim.check()
+    sim.without_downgrades().check()
     form = page_of(fleet, "shop") + "/patch"
     waiting = submit(console, form, form)
     sim.run(900)
@@ -392,7 +392,7 @@ def test_a_word_that_is_no_command_gets_a_hint(cli: Cli, words: list[str], hint:
 
 
 def test_lists_tell_a_partial_run_in_the_words_of_its_report(sim: PackagedFleet, console: TestClient, cli: Cli) -> None:
-    sim.schedule()
+    sim.without_downgrades().schedule()
     sim.check()
     sim.run(6 * 3600)
     assert sim.runs()[-1].result == "partial"
@@ -403,13 +403,13 @@ def test_lists_tell_a_partial_run_in_the_words_of_its_report(sim: PackagedFleet,
         assert "partial" not in text
 
 
-def test_a_proven_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: PackagedFleet, cli: Cli) -> None:
+def test_a_held_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: PackagedFleet, cli: Cli) -> None:
     sim.schedule()
     sim.check()
     sim.run(6 * 3600)
     sim.run(0)
     schedule = sim.runs()[-1].schedule_id
-    assert "(confirmed)" in cli("hold", "list").stdout
+    assert "cart 2 is suspected of having broken shop" in cli("hold", "list").stdout
     last = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries[-1].order_id
     spec = sim.database.read_now(lambda tx: order_store.find(tx, last)).request_as(PatchSpec)
     assert [one.reason for one in spec.held_back] == ["2 was in a failed patch of shop."]

@@ -18,7 +18,10 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
+from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
+from nanny_ops.protocol.remedies import Remedies
 from nanny_ops.protocol.report import WorkReport
 from tests.fakes.simulated_fleet import PERSON, Job
 from tests.support import careful
@@ -31,17 +34,12 @@ UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 class Fleet(ScheduledFleet):
-    """A guest has no updates after a successful patch, and one that was rolled back passes without its suspect."""
+    """A guest has no updates after a successful patch, and a downgrade repairs the guest that its patch breaks."""
 
     def finish(self, tx: Tx, job: Job) -> None:
         super().finish(tx, job)
-        if job.kind == "apply" and job.machine.outcome == "ok":
-            job.machine.packages = {}
-        elif job.kind == "apply":
-            shop = job.machine
-            left = [RemainingPackage(name="shop", version=shop.packages.pop("shop"), why="exception", security=False)]
-            shop.outcome, shop.service_changes = "ok", []
-            shop.reported = shop.probed = {"watch": Watch(result="healthy"), "left": left, "pins": ["shop=2.4.0"]}
+        if job.kind == "apply":
+            job.machine.packages = {"shop": "2.4.0"} if job.machine.name == "web1" else {}
 
 
 def play(fleet: Fleet) -> WorkReport:
@@ -50,16 +48,21 @@ def play(fleet: Fleet) -> WorkReport:
     wiki.packages = {"openssl": "3.0.17-1", "tzdata": "2025b-1"}
     wiki.reported = {"restarted": ["nginx.service"], "watch": Watch(result="healthy")}
     wiki.probed = {"watch": Watch(result="healthy")}
-    shop.packages, shop.outcome = wiki.packages | {"shop": "2.4.0"}, "rolled_back"
+    shop.packages = wiki.packages | {"shop": "2.4.0"}
     shop.protection = Protection(kind="snapshot", name="nanny-5d1c07e2a94b", made_at="2026-01-31T02:01:10Z")
-    shop.service_changes = [
-        ServiceChange(kind="service", name="shop.service", how="failed", lost=True, text="shop.service has failed")
-    ]
-    shop.reported = {
-        "rolled_back": True,
+    lost = ServiceChange(kind="service", name="shop.service", how="failed", lost=True, text="shop.service has failed")
+    package = {"name": "shop", "old_version": "2.3.1", "version": "2.4.0"}
+    kept = {"name": "nanny-kept-20260131020158-4f0a", "made_at": "2026-01-31T02:01:58Z"}
+    shop.probed = {"watch": Watch(result="healthy"), "pins": ["shop=2.4.0"]}
+    shop.reported = shop.probed | {
+        "end": "downgraded",
+        "watch": Watch(result="healthy", lost=[lost]),
         "evidence": [SavedEvidence(subject="shop.service", line="ModuleNotFoundError: No module named 'cart'")],
-        "suspects": [Suspect(name="shop", version="2.4.0", why="unit")],
-        "discarded_seconds": 48,
+        "suspects": [Suspect(name="shop", version="2.4.0", why="downgraded")],
+        "left": [RemainingPackage(**package, why="downgraded", security=False)],
+        "downgraded": [RecentUpdate(source="shop", packages=[ReplacedPackage(**package)])],
+        "remedies": Remedies(tried=["downgrade_suspects"], last="none", reason="repaired", compared_files=12),
+        "kept_states": [KeptState(**kept, method="snapshot", before="downgrade")],
     }
     fleet.call(window_service.create, window_request(cron="0 2 * * sat", duration_seconds=4 * HOUR))
     fleet.add(**careful.schedule({"name": "all-guests"}) | {"select": {}})

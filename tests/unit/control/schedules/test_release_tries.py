@@ -90,22 +90,26 @@ class ReleaseFleet(PackagedFleet):
 
 
 @pytest.mark.parametrize(
-    ("releases", "guilty", "has_versions", "is_named"),
+    ("releases", "guilty", "has_versions", "is_named", "held"),
     [
-        ([NOTES], NOTES, True, True),
-        ([NOTES], NOTES, False, True),
-        (APPLICATIONS, NOTES, True, True),
-        (APPLICATIONS, WIKI, False, True),
-        (IMAGES, WEB, True, True),
-        (IMAGES, CACHE, True, False),
-        ([NOTES, WEB], "vim", True, True),
-        ([NOTES, WEB], "vim", True, False),
-        ([NOTES], "vim", False, False),
+        ([NOTES], NOTES, True, True, [NOTES]),
+        ([NOTES], NOTES, False, True, [NOTES]),
+        (APPLICATIONS, NOTES, True, True, [NOTES]),
+        (APPLICATIONS, WIKI, False, True, [WIKI]),
+        (IMAGES, WEB, True, True, [WEB]),
+        (IMAGES, CACHE, True, False, IMAGES),
+        ([NOTES, WEB], "vim", True, True, ["vim"]),
     ],
     ids=str,
 )
-def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
-    database: Database, now: datetime, releases: list[str], guilty: str, has_versions: bool, is_named: bool
+def test_the_packages_follow_a_rollback_at_once_and_the_unsuspected_releases_in_the_next_run(
+    database: Database,
+    now: datetime,
+    releases: list[str],
+    guilty: str,
+    has_versions: bool,
+    is_named: bool,
+    held: list[str],
 ) -> None:
     fleet = ReleaseFleet(database, now, {"shop": [*PACKAGES, *releases]})
     guest = fleet.guests["shop"]
@@ -113,15 +117,9 @@ def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
     fleet.publish(*guest.has)
     fleet.schedule(policy={"run_updaters": True, "update_images": True})
     report = fleet.night()
-    search = fleet.targets(fleet.runs()[0].rollout_id)["shop"].verdict.search
-    assert (fleet.pending(), [one.name for one in search.held]) == ({"shop": [guilty]}, [guilty])
+    assert set(fleet.pending()["shop"]) == {guilty, *releases}
     assert "Status: healthy" in report
-    assert f"Installed: {len(guest.has) - 1} other updates" in report
-    assert "NEEDS ATTENTION" not in report
-    (reported,) = fleet.last_report().targets
-    assert bare(guilty) in report.partition("Cause: ")[2].partition(" (confirmed)")[0]
-    assert "is not updated" not in report  # neither an innocent application, nor the guilty one a second time
-    assert reported.facts.get("images_held", []) == ([bare(guilty)] if guilty.startswith("image:") else [])
+    assert bare(guilty) in report.partition("Cause: ")[2].partition(" Held: ")[0]
     report = fleet.night()
-    assert (fleet.pending(), len(guest.rollbacks)) == ({"shop": [guilty]}, search.rollbacks)
-    assert "Nothing needs attention in this run. HELD BACK - shop" in report
+    assert (fleet.pending(), len(guest.rollbacks)) == ({"shop": held}, 1)
+    assert ("Nothing needs attention in this run. HELD BACK - shop" in report) == is_named

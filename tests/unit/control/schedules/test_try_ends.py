@@ -13,11 +13,11 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import Intake, PatchReport, Suspect, Watch
+from nanny_ops.protocol.patch_report import PatchReport, Suspect, Watch
 from tests.fakes.packaged_fleet import FAILED, SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import TEAM, Job
 from tests.unit.control.schedules.site import DAY
-from tests.unit.control.schedules.test_tries import ALL, held, night
+from tests.unit.control.schedules.test_tries import ALL, night
 
 
 class Fleet(PackagedFleet):
@@ -46,7 +46,9 @@ class Fleet(PackagedFleet):
         return replace(found, report=self.amended(job, report))
 
 
-def test_after_a_pending_change_that_prevents_the_start_all_is_installed(database: Database, now: datetime) -> None:
+def test_after_a_pending_change_that_prevents_the_start_the_next_run_installs_all(
+    database: Database, now: datetime
+) -> None:
     class DoesNotStart(Fleet):
         def finish(self, tx: Tx, job: Job) -> None:
             end = ("target_stopped", "did_not_start") if job.machine.pending_changes else ("ok", "")
@@ -57,11 +59,13 @@ def test_after_a_pending_change_that_prevents_the_start_all_is_installed(databas
     fleet.report("shop", kind="qemu")
     fleet.machines["shop"].pending_changes = ["cores: 64"]
     target = night(fleet, reboot="always")
-    assert (target.state, fleet.pending(), fleet.suspects(), fleet.begun("rollback")) == ("succeeded", {}, {}, ["shop"])
-    assert "changes in Proxmox VE: cores: 64" in fleet.morning_report()
+    assert (target.outcome, fleet.suspects(), fleet.begun("rollback")) == ("rolled_back", {}, ["shop"])
+    assert "cores: 64" in fleet.morning_report()
+    fleet.run(7 * DAY)
+    assert fleet.pending() == {}
 
 
-def test_the_owner_of_a_port_is_left_out_first_after_a_client_broke(database: Database, now: datetime) -> None:
+def test_the_owner_of_a_port_is_downgraded_first_after_a_client_broke(database: Database, now: datetime) -> None:
     class BreaksClient(Fleet):
         def amended(self, job: Job, report: PatchReport) -> PatchReport:
             is_new = self.shop.has["shop"] == 2
@@ -74,24 +78,9 @@ def test_the_owner_of_a_port_is_left_out_first_after_a_client_broke(database: Da
 
     fleet = BreaksClient(database, now, "wiki")
     fleet.report("shop", body={"addresses": ["192.0.2.9"], "net0": "bridge=vmbr0"})
-    fleet.shop.intake = [Intake(kind="database", name="tcp/5432")]
-    search = night(fleet).verdict.search
-    assert (search.stop, search.rollbacks, fleet.pending()) == ("done", 1, {"shop": ["shop"]})
+    fleet.shop.has_saved_packages = True
+    assert (night(fleet).state, fleet.begun("rollback"), fleet.pending()) == ("succeeded", [], {"shop": ["shop"]})
     assert "client wiki fails" in fleet.morning_report()
-
-
-@pytest.mark.parametrize("has_clones", [True, False])
-def test_a_resumed_search_tries_clones_first(database: Database, now: datetime, has_clones: bool) -> None:
-    fleet = Fleet(database, now)
-    fleet.shop.broken_by, fleet.shop.names_suspects, fleet.shop.has_clones = {("shop", 2)}, False, has_clones
-    target = night(fleet, max_rollbacks=3)
-    assert (target.verdict.search.stop, target.reason) == ("rollbacks", "5 updates in 2 patches.")
-    assert "recheck" in target.orders
-    fleet.shop.rollbacks.clear()
-    fleet.allow_rehearsals()
-    fleet.run(7 * DAY)
-    assert (fleet.pending(), bool(fleet.shop.rollbacks)) == ({"shop": ["shop"]}, not has_clones)
-    assert all(text in fleet.morning_report() for text in ("Status: healthy", "Installed: 2 "))
 
 
 @pytest.mark.parametrize("left", [["shop"], ["b", "shop"]], ids=["boots", "fails at boot"])
@@ -103,16 +92,16 @@ def test_a_repaired_installation_gets_its_reboot(database: Database, now: dateti
             super().finish(tx, job)
             if job.kind in {"reboot", "rollback"}:
                 self.booted = self.shop.has["a"]
-                self.shop.is_healthy = "b" not in left or self.shop.has["b"] == 1
 
         def amended(self, _job: Job, report: PatchReport) -> PatchReport:
             return replace(report, reboot_required=self.booted != self.shop.has["a"])
 
     fleet = NeedsReboot(database, now)
-    fleet.shop.stops_at = {("shop", 2): False}
+    fleet.shop.stops_at, fleet.shop.has_saved_packages = {("shop", 2): False}, True
+    fleet.shop.fails_at, fleet.shop.broken_by = "reboot", {(name, 2) for name in left if name == "b"}
     target = night(fleet)
     assert (target.state, fleet.booted, fleet.shop.is_healthy) == ("succeeded", 2, True)
-    assert (fleet.pending(), sorted(held(target))) == ({"shop": left}, left)
+    assert (fleet.pending(), sorted(fleet.suspects())) == ({"shop": left}, left)
     assert "waiting for a reboot" not in fleet.morning_report()
     assert ("recheck" in target.orders, fleet.last_report().targets[0].reason) == (True, "")
 
