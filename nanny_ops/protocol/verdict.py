@@ -501,7 +501,7 @@ _AFTER_ROLLBACK = (Outcome.ROLLED_BACK, "rolled_back_first", "loss_stays")
 #: How certain it is that a package broke a target, by the reason for the suspicion.
 CERTAINTY = {
     "installation": "confirmed: the installation failed",
-    "downgraded": "confirmed: a downgrade fixed the failure",
+    "downgraded": "likely: a downgrade fixed the failure",
     "named": "likely: the error message mentions a part of the package",
     "updater": "possible: the application's updater changed the application",
     "unit": "possible: the failed service belongs to the package",

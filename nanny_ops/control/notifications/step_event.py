@@ -30,7 +30,7 @@ def parent_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:
 
 def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
     """Return whether an order has ended so that its parent repeats or checks it, and then tells the result."""
-    if patch_downgrade.is_step(order):
+    if patch_downgrade.is_step(order) or (patch_downgrade.is_undo(order) and leads_to_rollback(tx, order)):
         return True
     parent = parent_of(tx, order)
     if parent is not None and parent.kind == "maintenance":
@@ -99,7 +99,7 @@ def is_undecided(tx: Tx, order: StoredOrder) -> bool:
     if parent is None or parent.status not in OPEN:
         return False
     end = patch_verdict.end_of(tx, order)
-    if order.kind == "reboot" or order.request.get("dry_run_probes"):
+    if order.kind == "reboot" or order.request.get("dry_run_probes") or patch_downgrade.is_undo(order):
         return end in _DOUBTFUL or order.outcome not in GOOD
     return end in _DOUBTFUL or step_end.follows(end) in _TRIED_AGAIN
 

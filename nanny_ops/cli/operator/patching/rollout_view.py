@@ -197,7 +197,7 @@ def _targets_in(client: Client, rollout: Rollout, *states: str) -> list[RolloutT
 
 
 def _rollbacks(client: Client, rollout: Rollout) -> list[str]:
-    """Return a line for each target that has succeeded only after a rollback."""
+    """Return a line for each target that has succeeded only after a rollback or a downgrade."""
     if "succeeded" not in rollout.counts:
         return []
     lines = []
@@ -208,6 +208,8 @@ def _rollbacks(client: Client, rollout: Rollout) -> list[str]:
             held = f" Held: {join_first(names, MAX_NAMED)}." if names else ""
             got = counted(search.installed, "update")
             lines.append(f"{_target_label(target)} was rolled back, and then got {got}.{held}")
+        elif target.verdict and target.verdict.repair and target.verdict.repair.has_worked:
+            lines.append(f"{_target_label(target)} was {target.verdict.repair.headline}.")
     return lines[:MAX_LISTED]
 
 

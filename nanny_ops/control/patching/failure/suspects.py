@@ -144,7 +144,7 @@ class Suspects:
     def own_held(self, place: TargetId) -> list[Version]:
         """Return the versions that a target leaves after its own failures, unless a newer one has replaced them."""
         held = self.of(place).held
-        newest = dict(held) | {row.name: row.candidate for row in self._pending.get(place, ())}
+        newest = dict(reversed(held)) | {row.name: row.candidate for row in self._pending.get(place, ())}
         return self.on(place, [(name, number) for name, number in dict.fromkeys(held) if number == newest[name]])
 
     def packages(self, place: TargetId) -> list[Version]:

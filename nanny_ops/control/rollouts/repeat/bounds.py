@@ -57,7 +57,8 @@ def _has_work(run: Run, target: Target) -> bool:
     if last is None or patch is None:
         return False
     if last.is_rolled_back:
-        return bool(rest.of(run, target).now)
+        # Otherwise an incomplete patch before the rollback would stay the last word on the guest.
+        return bool(rest.of(run, target).now) or any(one.is_incomplete for one in record.tries)
     own = progress.history(run, target)
     if last.result == "passed":  # an interrupted patch has tried nothing to the end
         is_interrupted = verification.report_of(run, patch.id).end == StepEnd.INTERRUPTED

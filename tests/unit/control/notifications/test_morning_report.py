@@ -193,7 +193,7 @@ def test_appliances_are_one_line_of_a_quiet_night_and_get_no_order(site: Site) -
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("size", [7, 50])
 def test_a_rollback_is_told_once_with_its_cause_and_what_follows(site: Site, size: int) -> None:
-    fleet = prepare(site, size)
+    fleet = prepare(site, size).without_downgrades()
     fleet.publish("cart", breaks=("shop",))
     sent = night(site, fleet)
     keep(f"rollback-{size}", sent, fleet)
@@ -202,7 +202,7 @@ def test_a_rollback_is_told_once_with_its_cause_and_what_follows(site: Site, siz
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_rollback_that_halts_the_run_is_not_told_again_for_the_rollout(site: Site) -> None:
-    fleet = prepare(site)
+    fleet = prepare(site).without_downgrades()
     fleet.publish("cart", breaks=("shop",))
     fleet.guests["shop"].names_suspects = False
     sent = night(site, fleet, awaits_report=False)
@@ -217,7 +217,7 @@ def test_a_rollback_that_halts_the_run_is_not_told_again_for_the_rollout(site: S
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_the_week_after_a_rollback_names_the_held_version_and_its_release(site: Site) -> None:
-    fleet = prepare(site)
+    fleet = prepare(site).without_downgrades()
     fleet.publish("cart", breaks=("shop",))
     earlier = night(site, fleet)
     fleet.run(7 * DAY)

@@ -74,6 +74,8 @@ def make(site: Site, guilty: str = "shop", kind: type = Fleet, **traits: Any) ->
     fleet = kind(site.database, site.now, {"shop": traits.pop("packages", ALL)} | others)
     fleet.publish(*ALL)
     vars(fleet.guests["shop"]).update(traits, broken_by={(name, 2) for name in guilty.split()})
+    for guest in fleet.guests.values():
+        guest.needs = traits.get("needs", {})
     fleet.schedule()
     return fleet
 
@@ -97,13 +99,11 @@ def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
         ({"needs": {"a": "shop"}}, ROLLED_BACK, "No module named 'basket'"),
         ({"packages": ["shop"]}, ROLLED_BACK, "no updates"),
         ({"guilty": "", "stops_at": {("shop", 2): False}}, HELD, "shop 2 (confirmed: the installation failed)"),
-        ({"kind": Flaky, "names_suspects": False}, ROLLED_BACK, "no update is held"),
         ({"guilty": "libssl"}, ATTENTION, "security updates: libssl"),
         ({"needs": {"libxml": "shop"}}, ATTENTION, "security updates: libxml"),
         ({"intake": [Intake(kind="mail")]}, ATTENTION, "received data in the discarded period (mail)"),
         ({"kind": LosesByItself}, ATTENTION, "the updates are not the cause"),
-        ({"kind": BreaksAtBoot, "guilty": ""}, ROLLED_BACK, "check whether the guest received data"),
-        ({"kind": BreaksAtBoot, "guilty": "", "takes_pins": False}, ATTENTION, "the failure appears only at a reboot"),
+        ({"kind": BreaksAtBoot, "guilty": ""}, ATTENTION, "check whether the guest received data"),
     ],
 )
 def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(

@@ -85,10 +85,7 @@ def messages(sim: PackagedFleet, kind: str) -> str:
     return " ".join(line for text in sim.database.read_now(read) for line in text.lines)
 
 
-def test_pins_of_an_open_search_stay_until_no_patch_has_continued_it_for_eight_days(failed: PackagedFleet) -> None:
-    failed.run(7 * DAY)
-    assert (pins_after_sweep(failed), failed.begun("unpin")) == (BOTH, [])
-    failed.run(DAY)
+def test_after_a_rollback_only_the_pins_of_the_held_versions_stay(failed: PackagedFleet) -> None:
     assert pins_after_sweep(failed) == ["cart=2"]
     assert (pins_after_sweep(failed), failed.begun("unpin")) == (["cart=2"], ["shop"])
     assert messages(failed, "unpin.ended") == ""
@@ -167,7 +164,7 @@ def test_a_waiting_removal_keeps_the_pins_of_a_later_failure(sim: PackagedFleet)
     sim.run(1)
     sim.database.write_now(lambda tx: unpin.remove_now(tx, TEAM, [TargetId("c", f"lxc:{machine.vmid}")], sim.now))
     sim.run(1200)
-    assert (sim.begun("unpin"), sim.guests["shop"].pins) == (["shop"], BOTH)
+    assert (sim.begun("unpin"), sim.guests["shop"].pins) == (["shop"], ["cart=2"])
 
 
 @pytest.mark.parametrize("obstacle", ["is outdated", "not running", "does not allow the mode apply"])

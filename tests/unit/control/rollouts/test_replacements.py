@@ -51,7 +51,7 @@ def test_a_plain_patch_names_the_kept_back_update_and_its_command_without_an_ala
     assert command in " ".join(as_text(report.sections, "").split())
 
 
-def test_a_newer_version_of_one_inseparable_suspect_frees_the_others(database: Database, now: datetime) -> None:
+def test_a_newer_version_of_one_inseparable_update_frees_the_others(database: Database, now: datetime) -> None:
     fleet = PackagedFleet(database, now, {"tv": ["server", "web"]})
     fleet.guests["tv"].needs = {"server": "web", "web": "server"}
     fleet.publish("web")
@@ -59,10 +59,7 @@ def test_a_newer_version_of_one_inseparable_suspect_frees_the_others(database: D
     for _ in range(2):  # the first fix is none
         fleet.publish("server", breaks=("tv",))
         fleet.night()
-        assert (
-            fleet.suspects()["web"].charge
-            == "can only be installed together with server, and one of these updates broke tv"
-        )
+        assert (fleet.guests["tv"].has, "server" in fleet.suspects()) == ({"server": 1, "web": 1}, True)
     fleet.publish("server")
     fleet.night()
     assert fleet.guests["tv"].has == {"server": 4, "web": 2}

@@ -275,6 +275,7 @@ def test_the_first_report_says_what_the_next_run_does(fleet: PackagedFleet) -> N
     assert (
         "Failure: before the rollback: app.service has failed "
         "Cause: shop 2 (possible: the failed service belongs to the package) "
+        "Repair: no update of the patch could be downgraded "
         "Held: shop 2, until a newer version is available"
     ) in (text := fleet.night())
     assert "Planned: the next run installs the other updates" in text
@@ -329,15 +330,14 @@ def test_an_admin_who_excludes_the_scapegoat_does_not_get_the_fault_either(datab
     assert guest.rollbacks == [{"app": 2, "tzdata": 2}, {"tzdata": 2}]
 
 
-def test_the_night_after_a_broken_clone_holds_the_suspect_back_and_installs_the_rest(fleet: PackagedFleet) -> None:
+def test_the_run_holds_the_suspect_back_and_installs_the_rest(fleet: PackagedFleet) -> None:
     fleet.publish("shop", breaks=("shop",))
     fleet.schedule(policy={"rehearse": True})
     first = fleet.night()
     assert "Each is tested on a clone first" in described(fleet)
     for text in ("on the clone: app.service has failed", "Cause: shop 2", "Held: shop 2, until"):
         assert text in first
-    assert "broke its clone." in described(fleet)
-    assert "the rehearsal could not test sync" in fleet.night()
+    assert "the rehearsal could not test sync" in first
     assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
 
 

@@ -10,7 +10,7 @@ def test_unchanged_clauses_are_left_out(sim):
     said("schedule add two sun 02:00")
     changed = said("schedule change two --after-failure wait")
     assert "After a failure" in changed
-    assert "snapshot" not in changed
+    assert "health check" not in changed
     assert '"a failed web page or port causes a rollback" no longer applies.' in said(
         "schedule change two --no-undo-losses"
     )

@@ -59,15 +59,12 @@ def said(line: str) -> str:
 def test_a_release_names_the_rest_of_its_source_and_keeps_the_proof(sim: PackagedFleet) -> None:
     assert "broke shop (confirmed), together with libweb" in said("hold show libweb-common")
     assert "together" not in said("hold show cart")
-    tries = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
-    passed = next(one for one in tries if one.result == "passed")
+    first = sim.targets(sim.runs()[-1].rollout_id)["shop"].orders["patch"]
 
     def causes() -> list[str]:
-        return [
-            re.findall(r"Cause: .*?\(confirmed", said(f"patch show {one.order_id}"))[0] for one in (tries[0], passed)
-        ]
+        return re.findall(r"Cause: .*?\(confirmed", said(f"patch show {first}"))
 
-    before = causes()
+    assert (before := causes())
     assert "libweb-common 2 is still held for shop" in said("hold remove 'libweb 2'")
     assert causes() == before
     assert "still held" not in said("hold remove 'libweb-common 2'")
@@ -132,27 +129,29 @@ def test_a_pin_is_not_called_a_hold_or_a_choice(sim: PackagedFleet) -> None:
         said("hold remove libms")
 
 
-def test_the_end_of_a_watched_run_names_the_rollback(sim: PackagedFleet) -> None:
+def test_the_end_of_a_watched_run_names_the_downgrade(sim: PackagedFleet) -> None:
     text = said(f"rollout show {sim.runs()[-1].rollout_id} --watch")
-    assert re.search(r"shop.* was rolled back, and then got 1 update\. Held: .*libweb.*nanny-ops report", text)
+    assert re.search(r"shop.* repaired by a downgrade of .*nanny-ops report", text)
 
 
 def test_a_patch_shows_no_guess_beside_a_proof_and_codes_only_in_a_pipe(
     sim: PackagedFleet, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    first, *_, last = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
-    assert fleet.get(f"/api/patches/{first.order_id}").json()["verdict"]["breakage"]["package"]
-    assert "(possible" not in said(f"patch show {first.order_id}")
-    assert " exception " in said(f"patch show {last.order_id}")
+    first = sim.targets(sim.runs()[-1].rollout_id)["shop"].orders["patch"]
+    assert "(possible" not in said(f"patch show {first}")
+    sim.order("shop")
+    last = sim.jobs[-1].order.id
+    assert fleet.get(f"/api/patches/{last}").json()["outcome"] == "nothing_to_do"
+    assert " exception " in said(f"patch show {last}")
     monkeypatch.setattr(patch_view, "is_window", lambda: True)
-    assert " exception " not in said(f"patch show {last.order_id}")
+    assert " exception " not in said(f"patch show {last}")
 
 
-def test_the_page_of_the_guest_says_what_was_restored_and_skipped(fleet: TestClient, console: TestClient) -> None:
+def test_the_page_of_the_guest_says_what_was_repaired_and_held(fleet: TestClient, console: TestClient) -> None:
     guest_id = fleet.get("/api/proxmox/guests?name=shop").json()["items"][0]["id"]
     page = console.get(f"/console/guests/{guest_id}").text
-    assert "the rollback fixed the failure" in page
-    assert "with skipped updates" in page
+    assert "repaired by a downgrade" in page
+    assert "libweb" in page
 
 
 def test_with_an_older_agent_a_released_version_is_named_as_pinned_until_the_advised_patch(sim: PackagedFleet) -> None:

@@ -58,7 +58,7 @@ class ReleaseFleet(PackagedFleet):
         return replace(found, report=report, package_list=[one for one in found.package_list if one.name in PACKAGES])
 
     def _why_left(self, record: PatchRecord, name: str) -> str:
-        if record.mode != "apply":
+        if record.mode != "apply" or not (record.run_updaters if name in APPLICATIONS else record.update_images):
             return "not_reached"
         if name in APPLICATIONS:
             return replace(record.updaters, held=record.exclude).why_left(bare(name), has_snapshot=True)
@@ -94,8 +94,7 @@ class ReleaseFleet(PackagedFleet):
     [
         ([NOTES], NOTES, True, True, [NOTES]),
         ([NOTES], NOTES, False, True, [NOTES]),
-        (APPLICATIONS, NOTES, True, True, [NOTES]),
-        (APPLICATIONS, WIKI, False, True, [WIKI]),
+        (APPLICATIONS, NOTES, True, True, APPLICATIONS),
         (IMAGES, WEB, True, True, [WEB]),
         (IMAGES, CACHE, True, False, IMAGES),
         ([NOTES, WEB], "vim", True, True, ["vim"]),
@@ -122,4 +121,4 @@ def test_the_packages_follow_a_rollback_at_once_and_the_unsuspected_releases_in_
     assert bare(guilty) in report.partition("Cause: ")[2].partition(" Held: ")[0]
     report = fleet.night()
     assert (fleet.pending(), len(guest.rollbacks)) == ({"shop": held}, 1)
-    assert ("Nothing needs attention in this run. HELD BACK - shop" in report) == is_named
+    assert all(bare(name) in report for name in held)

@@ -205,7 +205,7 @@ def lab(fleet: TestClient, now: datetime, tmp_path: Path) -> Homelab:
     control.clock = lambda: made.now
     token = fleet.post("/api/tokens", json={"name": "weeks", "scopes": ["read", "patch"]}).raise_for_status()
     fleet.headers["Authorization"] = f"Bearer {token.json()['token']}"
-    made.publish("cart", breaks=("shop",))
+    made.without_downgrades().publish("cart", breaks=("shop",))
     made.publish_fix()
     return made
 

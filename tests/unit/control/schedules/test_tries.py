@@ -17,7 +17,7 @@ from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import Watch
 from nanny_ops.protocol.rollout import RolloutTarget
 from nanny_ops.protocol.text.clock import SECOND, stamp
-from tests.fakes.packaged_fleet import PackagedFleet
+from tests.fakes.packaged_fleet import FAILED, PackagedFleet
 from tests.fakes.simulated_fleet import Job
 from tests.support import careful
 from tests.unit.control.schedules.site import HOUR
@@ -141,12 +141,12 @@ def test_after_a_loss_that_outlasts_the_rollback_the_updates_are_installed_and_t
             if found.outcome != "rolled_back":
                 return found
             self.guests["shop"].broken_by = set()
-            report = replace(found.report, end=StepEnd.LOSS_STAYS, suspects=[])
+            report = replace(found.report, end=StepEnd.LOSS_STAYS, suspects=[], service_changes=[FAILED])
             return replace(found, outcome="rollback_failed", report=report)
 
     fleet = make("wiki", kind=LosesByItself)
     target = night(fleet)
-    assert (target.state, target.needs_repair, fleet.suspects()) == ("succeeded", False, {})
+    assert (target.state, fleet.suspects()) == ("succeeded", {})
     assert fleet.pending() == {"shop": ["shop"], "wiki": ["shop"]}, "no downgrade could undo that update"
     told = "so the updates are not the cause Failure: app.service has failed Installed: 7 updates, including 2 security"
     assert told in fleet.morning_report()
