@@ -27,6 +27,8 @@ def why_unprotected(tx: Tx, order: StoredOrder, metadata: ResultMetadata, outcom
     protection = metadata.report.protection if metadata.report else None
     if spec.mode != "apply" or spec.protect == "none" or (protection and protection.kind != "none"):
         return ""
+    if spec.undo is not None:  # the snapshot of its patch still protects the guest
+        return ""
     if not (metadata.package_list or outcome in {Outcome.OK, Outcome.PARTIAL}):
         return ""
     parent = order_store.find(tx, order.parent_id) if order.parent_id and order.vmid is None else None

@@ -54,6 +54,7 @@ from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import (
+    downgrade_repair,
     left_broken,
     next_steps,
     patch_story,
@@ -72,7 +73,7 @@ from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.patch_scripts.shipped import identifier
-from nanny_ops.protocol import patch_report, rehearsal
+from nanny_ops.protocol import patch_report, record_text, rehearsal
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Renew, Status
@@ -222,6 +223,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(found, condition=left_broken.condition_of(tx, order))
         verdict = patch_verdict.of(order)
         advice = [*next_steps.advice(tx, order, verdict), *patch_story.sequel(tx, order, verdict)]
+        if verdict.is_repaired:  # its bisection may have installed some of the updates again
+            verdict = downgrade_repair.after_bisection(tx, verdict)
+            advice += record_text.labelled(downgrade_repair.record(tx, order, verdict))
+            found = replace(found, verdict=verdict)
         advice += patch_story.downgrade_step(tx, order, verdict)
         found = replace(found, is_suspect_outdated=next_steps.corrected(tx, order, verdict) != verdict)
         if patch_record.has_guessed_wrong(order, report):

@@ -143,7 +143,8 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
     held = {item.name for item in left if item.why not in LEFT_BY_ALL}
     if not target.ring:
         # One of these is faulty, and a hold may not keep it from the others. So the old versions count as tested.
-        held -= _undone(run, target) | {item.name for item in left if item.why == LEFT}
+        waiting = {item.name for item in left if item.why == KEPT_BACK}  # these may not need the suspect elsewhere
+        held -= (_undone(run, target) - waiting) | {item.name for item in left if item.why == LEFT}
     changes, limit = repair_result.changes(run.tx, target.orders), child.request_as(PatchSpec).limit or VersionLimit()
     own = {item.name for item in left if item.why == "pinned"} | (set(limit.untested) - held)
     proof = Proof(

@@ -544,7 +544,7 @@ OTHER_CHANGES = {
     "images": replace(APPLY, vmid=101, plan=Plan(), images=ImagePlan(update=True)),
     "downgrade": replace(APPLY, vmid=101, plan=Plan(downgrade=Downgrade(packages=["nginx"]))),
     "rehearsal": replace(APPLY, vmid=101, plan=Plan(rehearse=True)),
-    "try on a clone": replace(APPLY, vmid=101, plan=UNDO),
+    "undo": replace(APPLY, vmid=101, plan=UNDO),
     "reboot": RebootJob(job_id="r", vmid=101, reason="", timeout_seconds=300),
     "forced reboot": RebootJob(job_id="r", vmid=101, reason="", timeout_seconds=300, force=True),
     "restart": RestartJob(job_id="r", vmid=101, unit="app.service", timeout_seconds=60),
@@ -578,8 +578,11 @@ def test_every_hook_of_an_order_must_be_a_listed_script(tmp_path: Path, job: Scr
 
 @pytest.mark.parametrize(
     "job",
-    [replace(APPLY, vmid=101, plan=UNDO), replace(NEXT_RELEASE, plan=replace(NEXT_RELEASE.plan, rehearse=True))],
-    ids=["try on a clone", "release upgrade"],
+    [
+        replace(APPLY, vmid=101, plan=Plan(rehearse=True)),
+        replace(NEXT_RELEASE, plan=replace(NEXT_RELEASE.plan, rehearse=True)),
+    ],
+    ids=["patch", "release upgrade"],
 )
 def test_no_kind_of_order_gets_a_clone_unless_the_policy_allows_rehearsals(tmp_path: Path, job: ScriptJob) -> None:
     make(tmp_path, WIDE).authorize(job)

@@ -41,6 +41,9 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
     verdict = downgrade_repair.after_bisection(tx, next_steps.corrected(tx, patch, verdict))
     own, named = failure_history.of_target(tx, patch), next_steps.in_command(tx, patch)
     told = _with_history(story.of_verdict(patch.id, verdict), next_steps.record(tx, patch, verdict), own)
+    stored = verdict.search.held if verdict.search else []
+    if stored and not any((one.name, one.version) in own.held for one in stored):  # released or replaced since
+        told = told.replacing(held=None)
     told = told.with_record(result_record.merged(told.as_record(), downgrade_repair.record(tx, patch, verdict)))
     if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
         told = story.as_lasting_loss(told, verdict)

@@ -12,6 +12,7 @@ from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.patching.failure import (
     condition,
     downgrade_offer,
+    downgrade_repair,
     downgrade_story,
     failure_history,
     held_versions,
@@ -196,6 +197,8 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[TargetId, FailureHist
 def _of_history(
     tx: Tx, place: TargetId, own: FailureHistory, named: str, held: list[Version], way: WayBack | None
 ) -> TargetStory:
+    if own.harm is not None and own.harm.is_repaired_by_downgrade:
+        own = replace(own, harm=replace(own.harm, verdict=downgrade_repair.after_bisection(tx, own.harm.verdict)))
     told = TargetStory(name=own.name, condition=condition.of(own), unread=" ".join(own.unread))
     first, offer, failed_at = own.first_symptom, downgrade_offer.Offer(), own.broken_at
     story: Story | None

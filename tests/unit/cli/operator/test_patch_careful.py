@@ -90,7 +90,7 @@ def test_options_that_do_not_go_together_are_refused(options: str) -> None:
 
 
 def test_a_named_guest_is_rolled_back_only_once_and_fails_the_command(sim: TroubledFleet) -> None:
-    sim.publish("libssl")
+    sim.without_downgrades().publish("libssl")
     sim.publish("shop-app", breaks=("shop",))
     done = run("patch shop --yes")
     assert (done.exit_code, sim.begun("apply")) == (14, ["shop"]), done.output

@@ -74,8 +74,6 @@ def make(site: Site, guilty: str = "shop", kind: type = Fleet, **traits: Any) ->
     fleet = kind(site.database, site.now, {"shop": traits.pop("packages", ALL)} | others)
     fleet.publish(*ALL)
     vars(fleet.guests["shop"]).update(traits, broken_by={(name, 2) for name in guilty.split()})
-    for guest in fleet.guests.values():
-        guest.needs = traits.get("needs", {})
     fleet.schedule()
     return fleet
 

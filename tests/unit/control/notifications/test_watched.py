@@ -68,7 +68,7 @@ def test_a_rollback_is_one_message_and_one_problem(mail: Site, night: ScheduledF
     assert message["title"].endswith(": rolled back after a failed update")
     assert "rollout" not in f"{message['title']} {message['body']} {message['url']}".lower()
     assert problems(night) == ["web1: rolled back after a failed update"]
-    web1.outcome, web1.reboot_required = "ok", False
+    web1.outcome, web1.reboot_required, web1.reboot_outcome, web1.reboot_end = "ok", False, "ok", ""
     play(mail, night, by_hand())
     (state,) = overview_of(night).states
     assert (state.tone, state.title) == ("ok", "web1: rolled back after an earlier patch")

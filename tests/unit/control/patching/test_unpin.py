@@ -299,7 +299,9 @@ def test_a_patch_without_updates_is_due_if_the_pins_would_cause_a_removal(
 
 
 def test_the_pin_of_a_security_update_that_is_confirmed_as_faulty_adds_no_item(sim: PackagedFleet) -> None:
-    vars(sim.guests["shop"]).update(broken_by={("libssl", 2)}, irreversible=set(), has_saved_packages=True)
+    vars(sim.guests["shop"]).update(
+        broken_by={("libssl", 2)}, irreversible=set(), has_saved_packages=True, names_suspects=False
+    )
     sim.schedule()
     sim.run(6 * 3600)
     assert "Security updates pinned" not in sim.morning_report()

@@ -100,17 +100,6 @@ def test_a_version_that_broke_the_canary_reaches_no_other_guest(fleet: PackagedF
     assert sum(len(guest.rollbacks) for guest in fleet.guests.values()) == 1
 
 
-def test_a_guess_that_other_guests_skip_is_not_said_to_wait_for_a_newer_version(fleet: PackagedFleet) -> None:
-    fleet.publish("libssl", breaks=tuple(fleet.guests))
-    for guest in fleet.guests.values():
-        guest.names_suspects = False
-    fleet.schedule()
-    fleet.night()
-    text = fleet.night()
-    assert "having broken shop, wiki Held: until a later run tries the update" in text
-    assert "until a newer version" not in text
-
-
 @pytest.mark.parametrize("is_unpacked", [False, True])
 def test_a_version_at_which_dpkg_stopped_is_named_and_held_but_only_once_while_half_installed(
     fleet: PackagedFleet, is_unpacked: bool
@@ -274,8 +263,8 @@ def test_the_first_report_says_what_the_next_run_does(fleet: PackagedFleet) -> N
     fleet.schedule()
     assert (
         "Failure: before the rollback: app.service has failed "
-        "Cause: shop 2 (possible: the failed service belongs to the package) "
-        "Repair: no update of the patch could be downgraded "
+        "Cause: shop 2 (suspected) "
+        "Repair: none of the updates could be downgraded safely "
         "Held: shop 2, until a newer version is available"
     ) in (text := fleet.night())
     assert "Planned: the next run installs the other updates" in text

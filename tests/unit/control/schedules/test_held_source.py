@@ -150,7 +150,7 @@ def test_a_patch_shows_no_guess_beside_a_proof_and_codes_only_in_a_pipe(
 def test_the_page_of_the_guest_says_what_was_repaired_and_held(fleet: TestClient, console: TestClient) -> None:
     guest_id = fleet.get("/api/proxmox/guests?name=shop").json()["items"][0]["id"]
     page = console.get(f"/console/guests/{guest_id}").text
-    assert "repaired by a downgrade" in page
+    assert "Repaired by a downgrade of cart and libweb" in page
     assert "libweb" in page
 
 

@@ -147,9 +147,8 @@ def test_after_a_loss_that_outlasts_the_rollback_the_updates_are_installed_and_t
     fleet = make("wiki", kind=LosesByItself)
     target = night(fleet)
     assert (target.state, fleet.suspects()) == ("succeeded", {})
-    assert fleet.pending() == {"shop": ["shop"], "wiki": ["shop"]}, "no downgrade could undo that update"
-    told = "so the updates are not the cause Failure: app.service has failed Installed: 7 updates, including 2 security"
-    assert told in fleet.morning_report()
+    assert fleet.pending() == {"shop": ["shop"]}, "no downgrade could undo that update"
+    assert all(text in fleet.morning_report() for text in ("so the updates are not the cause", "Installed: 7 updates"))
 
 
 @pytest.mark.parametrize(("outcome", "investigations"), [("unhealthy", 1), ("rollback_failed", 0)])

@@ -109,17 +109,19 @@ def test_a_volume_of_another_guest_is_rolled_back_only_on_request_while_that_is_
 @pytest.mark.parametrize(
     ("storage", "kind", "disk", "reader"),
     [
-        (Storage("s", "rbd", shared=True), "lxc", "vm-101-disk-0", "rbd map"),
-        (Storage("s", "rbd", shared=True, options={"monhost": "192.0.2.9"}), "lxc", "vm-101-disk-0", "pct clone"),
-        (Storage("s", "lvmthin"), "qemu", "vm-101-disk-0", "guestmount --ro"),
-        (Storage("s", "dir"), "qemu", "101/vm-101-disk-0.qcow2", "qemu-img convert"),
+        (Storage("tank2", "rbd", shared=True), "lxc", "vm-101-disk-0", "rbd map"),
+        (Storage("tank2", "rbd", shared=True, options={"monhost": "192.0.2.9"}), "lxc", "vm-101-disk-0", "pct clone"),
+        (Storage("tank2", "lvmthin"), "qemu", "vm-101-disk-0", "guestmount --ro"),
+        (Storage("tank2", "dir"), "qemu", "101/vm-101-disk-0.qcow2", "qemu-img convert"),
     ],
 )
 def test_no_command_starts_a_guest(node: Node, storage: Storage, kind: str, disk: str, reader: str) -> None:
-    node.pve.state.storages["s"] = storage
-    node.add(101, kind, **{"rootfs" if kind == "lxc" else "scsi0": f"s:{disk}"})
+    node.pve.state.storages["tank2"] = storage
+    node.add(101, kind, **{"rootfs" if kind == "lxc" else "scsi0": f"tank2:{disk}"})
     node.take_snapshot(101)
-    (state,) = node.roll_back(101).kept_states
+    result = node.roll_back(101)
+    assert result.outcome == "ok", result.reason
+    (state,) = result.kept_states
     assert reader in state.open_command
     assert "start" not in state.open_command + state.close_command
 

@@ -80,13 +80,12 @@ def test_record_after_a_search_lists_the_updates_of_all_kept_test_installations(
     assert (found.values("installed"), found.values("restarted")) == (["openssl (security), curl"], ["nginx.service"])
 
 
-@pytest.mark.parametrize(
-    ("stop", "end"), [("window", "the faulty update is found"), ("given_up", "a newer version is available")]
-)
-def test_candidates_of_an_abandoned_search_are_held_until_a_newer_version(stop: str, end: str) -> None:
+def test_candidates_are_held_until_the_cause_is_known_or_a_newer_version_comes() -> None:
     held = [HeldVersion(name="shop", version="2", proof="undecided")]
-    search = SearchRecord(tries=[Try(order_id="a", result="failed")], stop=stop, held=held)
-    assert record(GOOD, replace(SUCCESS, search=search)).values("held") == [f"shop 2, until {end}"]
+    search = SearchRecord(tries=[Try(order_id="a", result="failed")], stop="done", held=held)
+    assert record(GOOD, replace(SUCCESS, search=search)).values("held") == [
+        "shop 2, until the faulty update is found, or a newer version is available"
+    ]
 
 
 def test_skipped_update_and_warning_appear_once_if_the_verdict_states_them() -> None:

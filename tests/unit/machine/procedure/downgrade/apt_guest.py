@@ -127,7 +127,9 @@ class AptGuest:
         for option in options:
             if option.startswith("--downgrade="):
                 _, name, old, new, checksum = option.split("=")
-                assert checksum == (new and f"{name}{new}")
+                if checksum != (new and f"{name}{new}"):
+                    refusal = {"kind": "refused", "text": f"The saved package of {name} is missing or has changed."}
+                    return RunResult(Outcome.REFUSED, refusal["text"], ended(2, output([refusal], [])))
                 steps.append((name, old, new))
         changes = [{"name": name, "old_version": old, "version": new} for name, old, new in steps]
         notes = [{"kind": "reboot", "required": False}]

@@ -199,7 +199,7 @@ def test_the_report_names_what_is_downgraded_after_a_round_has_failed(
 def test_an_update_that_is_saved_only_in_part_is_not_installed_again_nor_called_guilty(two: AptGuest) -> None:
     two.unsavable = {("tls-lib", "3"), ("app", "1")}
     assert two.patch("3", **NIGHT).outcome == "unhealthy"
-    assert ([one.source for one in two.report.downgraded], len(two.options)) == (["tls"], 2)
+    assert ([one.source for one in two.report.downgraded], two.versions["tls"]) == (["tls"], "2")
     assert two.report.suspects == two.facts["suspects"]
 
 

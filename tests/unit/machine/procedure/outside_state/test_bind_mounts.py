@@ -23,6 +23,7 @@ from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.logic.judge import Facts, OrderFacts, judge
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
@@ -83,7 +84,8 @@ class Media:
         return result
 
     def roll_back(self, *, guards_state: bool) -> JobResult:
-        node, directory, (name,) = self.node, self.node.directory(), self.guest.snapshots
+        node, directory = self.node, self.node.directory()
+        (name,) = [one for one in self.guest.snapshots if not is_kept_state(one)]
         job = RollbackJob(job_id="r", vmid=VMID, snapshot=name, operation_id="op-1", timeout_seconds=600)
         job = replace(job, guards_state=guards_state)
         return RollbackRun(directory, job, Journal(directory), lambda _: node.api, node.pace, root=node.api).execute()
