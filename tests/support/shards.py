@@ -140,6 +140,7 @@ SHARDS = (
             *_tests("e2e", "generated_client"),
         ),
     ),
+    Shard("storages", files=_tests("machines", "kept_state"), processes=1),
     Shard("vm-kernel", files=_tests("machines", "vm_kernel"), processes=1),
     Shard("ansible-manual", files=_tests("machines", "ansible_manual"), processes=1),
     Shard("kernel-trial", files=_tests("machines", "kernel_trial"), processes=1),

@@ -7,7 +7,6 @@ import msgspec
 
 from nanny_ops.agent.client import Part, Response
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import automatic
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet.api.inventory import REPORT
 from nanny_ops.control.orders import leases, order_kind, order_service
@@ -18,6 +17,7 @@ from nanny_ops.errors import NannyError, Rejected, Unreachable
 from nanny_ops.protocol.agents.recovery import LostOrders
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.patch import ResultMetadata
+from tests.fakes.night import release
 from tests.fakes.night.plane import Plane
 
 
@@ -68,7 +68,7 @@ class Link:
             case ["patches", order_id, "results"]:
                 self._tell(order_id, body, body.report)
                 if (stored := result.ingest(tx, agent, order_id, body, order_id, now)).new:
-                    automatic.after_repair(tx, stored.order, now)
+                    release.after_repair(tx, stored.order, now)
             case [_, order_id, "result"]:
                 self._tell(order_id, body, body)
                 kind = order_kind.find(order_id.partition("-")[0])

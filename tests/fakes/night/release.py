@@ -9,6 +9,10 @@ _IS_PRESENT = find_spec("nanny_ops.control.patching.safeguards") is not None
 #: Has ``schedule`` and ``by_hand``, which fill in the defaults of a request.
 careful: Any = import_module("tests.support.careful" if _IS_PRESENT else "nanny_ops.protocol.logic.careful")
 NIGHT_SECONDS: int = (import_module("nanny_ops.protocol.window") if _IS_PRESENT else careful).NIGHT_SECONDS
+#: Starts the bisection that follows a patch's result.
+after_repair: Any = (
+    import_module("nanny_ops.control.downgrades.automatic").after_repair if _IS_PRESENT else lambda *_: None
+)
 #: The further fields of an enrolled agent.
 AGENT: dict[str, Any] = (
     {} if _IS_PRESENT else {"features": list(import_module("nanny_ops.protocol.agents.feature").ANNOUNCED)}
