@@ -78,6 +78,7 @@ jobs:
           - apt
           - assistant
           - api
+          - storages
           - vm-kernel
           - ansible-manual
           - kernel-trial

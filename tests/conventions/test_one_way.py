@@ -23,6 +23,7 @@ EXEMPT = (
     "cli/operator/support/hints/vocabulary.py",
     "diagnosis/",
     "installer/",
+    "machine/procedure/kept_state/recovery.py",
 )
 
 

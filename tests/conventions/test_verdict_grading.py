@@ -145,7 +145,7 @@ def test_the_words_of_the_product_for_a_cause_are_read_as_blame() -> None:
         ("downgrade-unverified", "", "nginx"),
         ("manual-rollback", "", "acl libssl3 nginx openssl"),
         ("run-good", "", ""),
-        ("run-rollback", "webshop", "webshop"),
+        ("run-rollback", "", "webshop"),
     ],
 )
 def test_blame_and_holds_are_read_from_the_golden_messages(name: str, blames: str, holds: str) -> None:

@@ -53,9 +53,9 @@ PROMISES = {
         "tests/e2e/releases/test_release_upgrade.py"
         "::test_a_guest_is_upgraded_and_serves_its_data_though_the_agent_is_killed_meanwhile"
     ),
-    "clones find the guilty package": (
+    "downgrades find the faulty update in a run": (
         "tests/e2e/releases/test_rehearsal.py"
-        "::test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updates_in_the_same_run"
+        "::test_without_a_rehearsal_downgrades_find_the_cause_and_the_guest_gets_its_other_updates"
     ),
     "a patch without any option leaves a working guest": (
         "tests/e2e/test_entry_points.py::test_a_harmful_update_without_any_option_leaves_a_working_guest[command]"

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.dependencies import store as dependency_store
+from nanny_ops.control.dependencies import store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.patching import backup_storage, guest_disks
 from nanny_ops.protocol.patch_order import PatchOptions
@@ -49,7 +49,7 @@ def _why_not_kept(tx: Tx, agent: Agent, guest: Guest, wanted_storage: str) -> st
 def _users(tx: Tx, guest: Guest) -> dict[str, Users]:
     """Return the users of volumes on each node, and under the empty name those of the whole cluster."""
     found: dict[str, Users] = defaultdict(Users)
-    for other in dependency_store.guests_of(tx, guest.team_id, guest.scope):
+    for other in store.guests_of(tx, guest.team_id, guest.scope):
         for place in ("", other.node):
             found[place].add_guest(_name(other), other.body)
     return found

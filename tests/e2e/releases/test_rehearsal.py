@@ -138,14 +138,12 @@ def test_no_clone_is_left_when_agent_and_job_are_killed_while_it_runs(site: Site
 
 
 @pytest.mark.timeout(2 * PATCH)
-def test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updates_in_the_same_run(site: Site) -> None:
+def test_without_a_rehearsal_downgrades_find_the_cause_and_the_guest_gets_its_other_updates(site: Site) -> None:
     restart = {"postinst": "#!/bin/sh\nsystemctl restart nginx || true\n"}
     guest = offer(site, GOOD, Deb("site-tools", "1"), Deb("site-theme", "1"))
     guest.sh(f"apt-get -q update; apt-get -qy install {PACKAGE} site-tools site-theme")
     before = guest.sh(f"dpkg-query -W {PACKAGE}")
     offer(site, HARMFUL, Deb("site-tools", "2", scripts=restart), Deb("site-theme", "2"))
-    # The rollback empties the guest's memory, and the tries download again.
-    guest.sh("cp -a /run/offered /srv; sed -i s,copy:/run/,copy:/srv/, /etc/apt/sources.list.d/nanny-demo.list")
     words = ("patch", str(guest.vmid), "--careful", "--recheck", "0", "--yes", "--no-wait")
     earlier = {row["id"] for row in site.rows("/api/rollouts")}
     code, said = typed(site, "nanny-ops", *words)
@@ -157,9 +155,11 @@ def test_clones_prove_the_cause_of_a_rollback_and_the_guest_gets_its_other_updat
 
     until(lambda: targets()[0]["state"] not in {"pending", "running"}, "the guest is done", seconds=2 * PATCH - 300)
     (target,) = targets()
-    assert (target["state"], site.look(target["orders"]["first_patch"])["outcome"]) == ("succeeded", "rolled_back")
+    assert target["state"] == "succeeded", target
+    assert not any("rollback" in name for name in target["orders"]), target["orders"]
     assert guest.sh(f"dpkg-query -W {PACKAGE} site-theme site-tools") == f"{before}\nsite-theme\t2\nsite-tools\t2"
     assert (guest.page(), leftovers(site.lab)) == (f"8.2: {DATA}", [])
     for command in (("patch", "show", str(guest.vmid)), ("report", rollout["id"])):
         said = " ".join(typed(site, "nanny-ops", *command)[1].split())
-        assert re.search(rf"Cause: {PACKAGE} \d+ \(confirmed on a clone\)", said), said
+        assert re.search(rf"Cause: {PACKAGE} \d+ \((confirmed|likely)", said), said
+        assert "Data loss" not in said

@@ -133,7 +133,7 @@ tzdata   1.0   2027a  no""",
   Held:       shop 2.0, until a newer version is available
   Pending:    security updates undone by the rollback: openssl
   Data loss:  changes made since the snapshot were discarded
-  Action:     check whether the guest received data during that time, and enter that data again
+  Action:     check whether the guest received data during that time
               run 'nanny-ops patch shop --exclude shop' to install the other updates, \
 except those that depend on a held version
 Details: nanny-ops patch show ORDER""",

@@ -12,7 +12,8 @@ from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.losses import copies
 from nanny_ops.control.losses import store as loss_store
-from nanny_ops.control.patching.failure import failure_history, release
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.support import secret_box
@@ -83,7 +84,7 @@ def test_a_release_from_before_the_upgrade_can_be_undone(database: Database, now
     database.write_now(keep)
     assert upgraded(database, **after).held == []
     database.write_now(
-        lambda tx: release.take_back(tx, TEAM, copies._open(tx, loss_store.get(tx, "k", [TEAM], now)).changes)
+        lambda tx: suspect_release.take_back(tx, TEAM, copies._open(tx, loss_store.get(tx, "k", [TEAM], now)).changes)
     )
     assert skipped(database, PLACE) == [A]
 
