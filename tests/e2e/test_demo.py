@@ -54,11 +54,11 @@ KEPT = {
     "release-upgrade-list": "release-upgrade list",
     "release-upgrade-show": "release-upgrade show mail1",
     "ask-updates": "ask 'Which guests have security updates?'",
-    "ask-rollback": "ask 'Why was db1 rolled back?'",
+    "ask-rollback": "ask 'Why was web1 rolled back?'",
     "patch-dry-run": "patch 101 --dry-run",
 }
-#: Two screens of 60 lines: the login, the night, the report with two rollbacks, the downgrade, and what to try.
-MAX_LINES = 120
+#: Two screens of 70 lines: the login, the night, the report with two repairs, the recovery, the downgrade, and what to try.
+MAX_LINES = 140
 
 
 @dataclass(frozen=True)
@@ -144,7 +144,7 @@ def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_command
     """Each step begins with what the one before has left; the first five change nothing."""
     the_story_has_two_screens_with_the_login_first(demo)
     the_everyday_commands_print_what_is_kept(demo)
-    both_guests_that_were_rolled_back_have_their_security_fix(demo)
+    both_repaired_guests_have_their_security_fix(demo)
     the_night_has_closed_a_cve_by_restarting_its_service(demo)
     the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo)
     each_command_of_the_readme_has_something_to_show(demo)
@@ -159,7 +159,10 @@ def assert_the_story(shown: str) -> None:
     assert not re.search(r"(?m)^(Get|Ign|Hit):|possibly in need|Traceback", shown), shown
     for told in ("SIMULATED", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
         assert told in words, shown
-    assert "2 guests rolled back, then updated; 3 more guests updated" in words, shown
+    assert "1 guest rolled back, then updated; 4 more guests updated" in words, shown
+    assert "db1 (CT 102 on pve2): repaired by a downgrade of demo-shop" in words, shown
+    assert "db1 still has 'order 1001: two lamps'" in words, shown
+    assert "/rootfs/srv/orders.txt order 1002: one desk" in words, shown
     assert "Held: demo-shop 2.0-1" in words, shown
     assert "demo-notes 1.1.0" in words, shown
     assert "/etc/demo-shop.conf: the setting legacy_cart has been removed (/var/log/demo-shop.log)" in words, shown
@@ -205,7 +208,7 @@ def call_until_it_prints(demo: Demo, line: str, expected: str) -> Printed:
     return calls[-1]
 
 
-def both_guests_that_were_rolled_back_have_their_security_fix(demo: Demo) -> None:
+def both_repaired_guests_have_their_security_fix(demo: Demo) -> None:
     for name in ("web1", "db1"):
         patch = json.loads(demo.call(f"patch show {name} --json").stdout)
         assert patch["outcome"] == "ok"

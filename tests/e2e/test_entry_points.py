@@ -221,5 +221,7 @@ def test_a_harmful_update_without_any_option_leaves_a_working_guest(site: Site, 
 
     start(site)
     site.stage.wait("the patch", lambda: (found := patches()) and all(one["status"] in ENDED for one in found))
-    assert "rolled_back" in [one["outcome"] for one in patches()], "the update was not tried, or not undone"
+    reports = [site.stage.get(f"/api/patches/{one['id']}")["report"] or {} for one in patches()]
+    downgraded = [update["source"] for report in reports for update in report.get("downgraded", ())]
+    assert downgraded == [GUILTY], "the update was not tried, or not undone by a downgrade"
     assert (site.page(), site.pending(WEB)) == (CONTENT, [GUILTY])

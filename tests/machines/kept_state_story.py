@@ -52,7 +52,8 @@ class Writer(threading.Thread):
 
 
 def numbers(file: Path) -> list[int]:
-    return [int(word) for word in file.read_text().split()]
+    """Return the records of a file. A snapshot during an unacknowledged write leaves zeros in its place."""
+    return [int(word) for word in file.read_text().replace("\0", " ").split()]
 
 
 def recover(state: KeptState, content: str) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from nanny_ops.protocol import result_record
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.result_record import ResultRecord
-from nanny_ops.protocol.text.plural import first_of
+from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: Packages and targets that a line names.
@@ -28,6 +28,12 @@ def item_of(item: ReportTarget, record: ResultRecord | None = None) -> ReportIte
     path, tone = f"/console/orders/{item.order_id}" if item.order_id else "", verdict_of(item).tone
     record = result_record.merged(record, result_record.of(result_words(item.result)))
     return ReportItem(name=item.name, place=place_of(item), tone=tone, path=path).with_record(record)
+
+
+def number_of_updates(item: ReportTarget, count: int, noun: str) -> str:
+    """Return the number of a target's updates, with that of its security updates."""
+    number = counted(count, noun)
+    return f"{number}, including {counted(len(item.security), 'security update')}" if item.security else number
 
 
 def result_words(result: str) -> str:

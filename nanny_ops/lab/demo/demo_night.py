@@ -107,7 +107,7 @@ def _check(stage: Stage, lab: Lab) -> None:
             raise MachineError(f"The patch of {guest.name} should have succeeded, and is {state}.")
         report = _report(stage, first_patch(stage, guest.name))
         downgraded = [update.source for update in report.downgraded]
-        if (report.rolled_back, downgraded) != (guest.vmid == WEB, [demo_shop.NEW.name] * (guest.vmid == DB)):
+        if (bool(report.rolled_back), downgraded) != (guest.vmid == WEB, [demo_shop.NEW.name] * (guest.vmid == DB)):
             raise MachineError(f"Only db1 should have needed a downgrade, and web1 a rollback; see {guest.name}.")
     if not demo_applications.is_as_told(lab):
         raise MachineError("One application should have been updated, and the other brought back with its data.")

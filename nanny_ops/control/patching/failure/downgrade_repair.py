@@ -59,7 +59,6 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
         cause=_causes(repair, search),
         held=held_versions.held(failure_history.of_target(tx, patch), versions),
         note=phrases.value(pinning.caveat(tx, status_update.place(tx, patch), versions)),
-        planned=held_versions.OTHERS_CONTINUE if versions else None,
     )
     if search is not None and not search.faulty:
         ended = search.record

@@ -6,7 +6,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import condition, downgrade_repair, failure_history, held_versions, story
 from nanny_ops.control.reports.ends.after_tries import End
-from nanny_ops.control.reports.target_item import item_of, verdict_of
+from nanny_ops.control.reports.target_item import item_of, number_of_updates, verdict_of
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.report import ReportTarget
@@ -27,9 +27,11 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     packages, held = downgrade_repair.packages(tx, patch, repair), downgrade_repair.held(tx, patch, repair)
     fixes = sorted({one.name for one in packages if one.security})
     today = condition.of(failure_history.of_target(tx, patch))
+    count = len(target.security) + len(target.others)
     told = story.of_verdict(patch.id, verdict).as_record()
     record = result_record.merged(told, downgrade_repair.record(tx, patch, verdict)).adding(
         status=today.words if today.has_fault else "healthy",
+        installed=number_of_updates(target, count, "other update" if packages else "update") if count else None,
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         action=held_versions.for_urgent_fix(held) if fixes and held else None,
     )

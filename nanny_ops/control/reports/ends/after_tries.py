@@ -12,7 +12,7 @@ from nanny_ops.control.patching.failure.tries_story import Tries
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.results import Result
-from nanny_ops.control.reports.target_item import item_of, verdict_of
+from nanny_ops.control.reports.target_item import item_of, number_of_updates, verdict_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import search_result
@@ -20,7 +20,6 @@ from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
-from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN, SEARCHED, TargetVerdict
 
 #: The reasons of a verdict that only tell the way to such an end.
@@ -128,8 +127,7 @@ def _missing(tx: Tx, tries: Tries) -> tuple[set[str], list[str]]:
 def _installed(target: ReportTarget, tries: Tries) -> str:
     if not tries.record.kept:
         return "no updates"
-    number = counted(tries.record.installed, "other update" if tries.record.held else "update")
-    return f"{number}, including {counted(len(target.security), 'security update')}" if target.security else number
+    return number_of_updates(target, tries.record.installed, "other update" if tries.record.held else "update")
 
 
 def _has_failed_at_reboot(tx: Tx, patch: StoredOrder) -> bool:

@@ -12,9 +12,11 @@ from nanny_ops.control.rollouts import after_failure, verification, version_limi
 from nanny_ops.control.rollouts.repeat import progress, rest
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
 from nanny_ops.protocol.rollout import RebootRule
+from nanny_ops.protocol.updater import is_application
 
 
 def next_try(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> tuple[StoredOrder, bool]:
@@ -29,7 +31,8 @@ def next_try(run: Run, target: Target, machine: Candidate, child: StoredOrder) -
     listed = {row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)}
     left = {name for name, _ in progress.history(run, target).held} - listed
     if record.rollbacks:
-        spec, updates = _after_rollback(spec), rest.of(run, target)
+        updates = rest.of(run, target)
+        spec = _after_rollback(spec, updates)
         left |= (listed | updates.later) - updates.now - set(spec.excluded)
     spec = withholding.with_postponed(replace(spec, postponed=sorted(filter(is_for_package_manager, left))))
     if record.kept and spec.snapshot_limits:  # its job must not remove the way back to the evening
@@ -49,13 +52,13 @@ def reboot_rule(run: Run, target: Target) -> RebootRule:
     return run.request.reboot
 
 
-def _after_rollback(spec: PatchSpec) -> PatchSpec:
+def _after_rollback(spec: PatchSpec, updates: rest.Rest) -> PatchSpec:
     """Forbid a second rollback, and so leave out what only a rollback could undo."""
     why = "The guest was rolled back in this run, and a downgrade could not undo such an update."
     if spec.update_images:
-        spec = replace(spec, update_images=False, images_obstacle=why)
+        spec = replace(spec, update_images=False, images_obstacle="" if updates.has_none_left(is_image) else why)
     if spec.run_updaters:
-        spec = replace(spec, run_updaters=False, updaters_obstacle=why)
+        spec = replace(spec, run_updaters=False, updaters_obstacle="" if updates.has_none_left(is_application) else why)
     return replace(spec, was_rolled_back=True, protect="require-snapshot", backup_storage="")  # a downgrade needs one
 
 

@@ -4,6 +4,7 @@ No run rolls a guest back twice, so these are the unsuspected updates that a dow
 the other unsuspected updates.
 """
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from nanny_ops.control.orders.store import order_store
@@ -22,13 +23,19 @@ class Rest(NamedTuple):
 
     now: set[str]
     later: set[str]
+    #: The names of all its updates.
+    tried: set[str]
+
+    def has_none_left(self, is_of_kind: Callable[[str], bool]) -> bool:
+        """Return whether the patch has tried updates of a kind, and all of those are held."""
+        return any(map(is_of_kind, self.tried)) and not any(map(is_of_kind, self.later))
 
 
 def of(run: Run, target: Target) -> Rest:
     """Divide the updates of the patch that was rolled back."""
     orders = progress.failed_round(target)
     if (patch := order_store.find(run.tx, orders.patch)) is None:
-        return Rest(set(), set())
+        return Rest(set(), set(), set())
     changes = failure_history.tried(run.tx, patch)
     versions = [(one.name, one.version) for one in changes if one.action not in GONE]
     free = set(versions).difference(after_failure.suspects_of(run).on(target.place, versions))
@@ -39,7 +46,7 @@ def of(run: Run, target: Target) -> Rest:
     last = progress.record_of(target).try_of(patch.id)
     is_acquitted = last is not None and last.result == "loss_stays"  # any update that has a part in that is held
     now = (names & reversible) - (set() if is_acquitted else _suspected(ranking, reversible))
-    return Rest(now, names - now)
+    return Rest(now, names - now, {name for name, _ in versions})
 
 
 def _suspected(ranking: Ranking, reversible: set[str]) -> set[str]:
