@@ -61,7 +61,7 @@ def recover(state: KeptState, content: str) -> dict[str, Any]:
     before = sh(f"{content}; cat /proc/mounts; ls /mnt")
     sh(state.open_command)
     records = {key: numbers(Path(state.folder, key, file)) for key, file in RECORDS.items()}
-    inits = sh("grep -l '^/bin/busybox.sh./sbin/init' /proc/[0-9]*/cmdline || true").split()
+    inits = sh("grep -lzx /sbin/init /proc/[0-9]*/cmdline || true").split()
     namespaces = {Path(init).with_name("ns").joinpath("net").readlink() for init in inits if Path(init).exists()}
     sh(state.close_command)
     is_clean = sh(f"{content}; cat /proc/mounts; ls /mnt") == before

@@ -27,7 +27,7 @@ VARYING = {
     r"\d+ completed,": "NUMBER completed,",
     r"127\.0\.0\.1:(?!8080)\d+": "127.0.0.1:PORT",
     r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}": "ID",
-    r"\bnanny-\d{14}-[0-9a-f]{4}\b": "nanny-ID",
+    r"\b(nanny(?:-kept)?)-\d{14}-[0-9a-f]{4}\b": r"\1-ID",
     r"\b(patch|rollout|readiness)-[0-9a-f]{8,}\b": r"\1-ID",
     rf"(?:{_DAY}[a-z]*,? )?(?:\d{{4}}-\d\d-\d\d|\d\d? {_MONTH}(?: \d{{4}})?)": "DATE",
     r"\b\d\d:\d\d(?::\d\d)?\b": "TIME",

@@ -11,7 +11,7 @@ from nanny_ops.lab.images.image import configured_mirror, made_once, must
 
 #: Seconds for the downloads, and for the compilation.
 FETCH_DEADLINE, BUILD_DEADLINE = 600.0, 3000.0
-_PROGRAMS = ("zfsutils-linux", "lvm2", "thin-provisioning-tools", "kmod")
+_PROGRAMS = ("zfsutils-linux", "lvm2", "thin-provisioning-tools", "kmod", "fdisk")
 _BUILD = """set -e
 cd "$1"/usr/src
 objects=$(echo "$PWD"/linux-headers-*-amd64) source=$(echo "$PWD"/linux-headers-*-common)

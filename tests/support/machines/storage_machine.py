@@ -22,7 +22,7 @@ _EARLY_MODULES = ("virtio_pci", "virtio_blk", "9pnet_virtio", "9p", "overlay")
 _INIT = """#!/bin/busybox sh
 b=/bin/busybox
 for module in /modules/*; do $b insmod "$module"; done
-$b mkdir /host /tools /upper /root
+$b mkdir -p /host /tools /upper /root
 share() {{ $b mount -t 9p -o trans=virtio,version=9p2000.L,msize=512000$3 $1 $2; }}
 share host /host ,ro,cache=loose
 share tools /tools ,ro,cache=loose

@@ -207,7 +207,7 @@ def test_the_report_names_a_guilty_application_once(
     key = site.sim.start(policy=UPDATERS, select={"names": ["shop"]}, all=False, after_failure="continue")
     site.sim.run(600)
     said = words(f"nanny-ops report {key}")
-    assert "Cause: the application notes 1.1 (confirmed)" in said
+    assert "Cause: the application notes 1.1 (suspected)" in said
     assert "is not updated" not in said
     assert "for two weeks" in said
     assert "for two weeks" in site.sim.targets(key)["shop"].verdict.reason("rolled_back_first").detail

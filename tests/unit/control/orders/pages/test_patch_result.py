@@ -74,7 +74,7 @@ def test_a_rolled_back_patch_begins_with_the_cause_and_the_next_step(
     assert "/rollback" not in page
     assert "rollout-" not in page
     attention = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}
-    assert "Cause: shop 2 (possible" in attention["shop: rolled back after a failed update"]
+    assert "Cause: shop 2 (suspected)" in attention["shop: rolled back after a failed update"]
 
 
 def test_a_failed_patch_does_not_describe_a_guest_that_was_patched_again(

@@ -53,6 +53,8 @@ AGENT_FIELDS = {
     "service_updates": [],
     "recent_updates": None,
     "downgraded": [],
+    "remedies": None,
+    "kept_states": [],
     "cautions": [],
     "applications": None,
     "images": [],
