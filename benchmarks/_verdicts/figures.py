@@ -128,7 +128,7 @@ def _healthy(trials: list[Trial]) -> list[Figure]:
     return [
         _count("healthy: broken", [trial.result == "broken" for trial in trials], 0),
         _count("healthy: left without updates", [bool(trial.lacking) for trial in trials], 0),
-        _count("healthy: ever rolled back", [trial.rollbacks > 0 for trial in trials], len(trials) // 20),
+        _count("healthy: ever repaired", [trial.was_repaired for trial in trials], len(trials) // 20),
         _count("healthy: flagged", [trial.flagged for trial in trials]),
         *_false_mails(trials),
         *_spread("healthy: night", [trial.seconds / 60 for trial in trials], "min"),
@@ -140,7 +140,7 @@ def _of_set(name: str, trials: list[Trial]) -> list[Figure]:
     if trials and name in TEMPLATE_SETS:
         result += _headline(name, trials) + _days(name, trials)
     if trials and name == "pending":
-        alarms = [bool(trial.flagged or trial.rollbacks or trial.blames or trial.false_mails) for trial in trials]
+        alarms = [bool(trial.flagged or trial.was_repaired or trial.blames or trial.false_mails) for trial in trials]
         result.append(_count(f"{name}: guests with an alarm", alarms, 0))
     for label, harmful in (("harmful", True), ("healthy", False)):
         if good := [trial.result == "good morning" for trial in trials if trial.scenario.harmful == harmful]:

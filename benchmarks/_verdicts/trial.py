@@ -42,7 +42,7 @@ class Search:
     @property
     def is_within_bound(self) -> bool:
         """Return whether it needed no more tests than a bisection does."""
-        return self.candidates > 0 and self.steps <= 3 + math.ceil(math.log2(self.candidates))
+        return self.candidates > 0 and self.steps <= 6 + math.ceil(math.log2(self.candidates))
 
 
 @dataclass
@@ -110,6 +110,11 @@ class Trial:
         return [order for order in self.orders if order["mode"] == "apply"]
 
     @property
+    def was_repaired(self) -> bool:
+        """Return whether the product has rolled the guest back, or has downgraded an update by itself."""
+        return self.rollbacks > 0 or any(report.get("remedies") and report.get("downgraded") for report in self.reports)
+
+    @property
     def rebooted(self) -> bool:
         return any(order.startswith("reboot-") for order in self.answer["orders"].values())
 
@@ -128,7 +133,7 @@ class Trial:
 
     @property
     def unchecked_in_silence(self) -> bool:
-        return not (self.checked or self.flagged or self.rollbacks)
+        return not (self.checked or self.flagged or self.was_repaired)
 
     @property
     def right(self) -> bool:

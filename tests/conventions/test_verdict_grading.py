@@ -75,7 +75,7 @@ def test_a_flag_is_no_good_morning_and_an_unplayed_scenario_is_no_result() -> No
     assert found["all: guests with an innocent update blamed"] == (0, "of 4", True)
     for name in ("broken, and flagged", "first suspect is guilty", "decisive line is quoted"):
         assert found[f"harmful: {name}"] == (1, "of 3", None)
-    assert found["healthy: ever rolled back"] == (1, "of 1", False)
+    assert found["healthy: ever repaired"] == (1, "of 1", False)
     assert found["healthy: left without updates"] == (0, "of 1", True)
     assert found["not played"] == (1, "of 5", False)
     assert "known, healthy: good mornings" not in found

@@ -1,4 +1,4 @@
-"""A few scenarios of ``./run bench verdicts``: harmful updates are rolled back, and unusual healthy ones are not."""
+"""A few scenarios of ``./run bench verdicts``: harmful updates are undone, and unusual healthy ones are not."""
 
 import pytest
 
@@ -7,7 +7,8 @@ from tests.machines.conftest import need_machines
 from tests.support.verdict_scenarios import play
 
 pytestmark = pytest.mark.machine
-HARMFUL = ("fails-after-reboot", "migrates-then-fails@classic-debian")
+#: The rollbacks that each needs: only migrated data forbids a downgrade.
+HARMFUL = {"fails-after-reboot": 0, "migrates-then-fails@classic-debian": 1}
 HEALTHY = ("order-of-restarts", "renamed-service", "one-shot-and-stopped@classic-debian")
 
 
@@ -18,14 +19,14 @@ def results(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Trial]:
 
 
 @pytest.mark.parametrize("name", HARMFUL)
-def test_a_harmful_update_is_rolled_back_and_the_guest_serves_again(results: dict[str, Trial], name: str) -> None:
+def test_a_harmful_update_is_undone_and_the_guest_serves_again(results: dict[str, Trial], name: str) -> None:
     trial = results[name]
     assert trial.result != "broken", trial.morning_report
-    assert trial.rollbacks > 0
+    assert (trial.was_repaired, trial.rollbacks) == (True, HARMFUL[name]), trial.morning_report
     assert trial.scenario.guilty in trial.pending
 
 
 @pytest.mark.parametrize("name", HEALTHY)
 def test_an_unusual_healthy_update_passes_and_the_guest_serves(results: dict[str, Trial], name: str) -> None:
     trial = results[name]
-    assert (trial.result, trial.rollbacks, trial.flagged) == ("good morning", 0, False), trial.morning_report
+    assert (trial.result, trial.was_repaired, trial.flagged) == ("good morning", False, False), trial.morning_report
