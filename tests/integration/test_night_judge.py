@@ -9,17 +9,19 @@ from nanny_ops.control.guests import identity
 from nanny_ops.control.guests.identity import Decision, Identity, Known
 from nanny_ops.control.patching import snapshot_retention
 from nanny_ops.control.reports import summary as report_summary
-from nanny_ops.control.rollouts.repeat import bounds, snapshots
+from nanny_ops.machine.procedure.kept_state import keeping
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next
+from tests.fakes.night import release
 from tests.fakes.night.acts import Verb
-from tests.fakes.night.guest import LIBRARY, Harm
+from tests.fakes.night.guest import Harm
 from tests.fakes.night.judge import PROMISE_1, Verdict
-from tests.fakes.night.scenario import Scenario
+from tests.fakes.night.scenario import REPAIRS, Scenario
 from tests.integration.test_night_series import displaced
 from tests.integration.test_nights import change_policy, change_row, played, verdicts
 
-HARMED = Scenario(guests=("wiki",), harms={"wiki": Harm.SERVICE_FAILS})
+#: No downgrade can repair this guest.
+HARMED = Scenario(guests=("wiki",), harms={"wiki": Harm.DOES_NOT_START})
 
 
 @pytest.mark.parametrize(
@@ -41,15 +43,14 @@ def test_a_snapshot_that_was_never_made_is_no_excuse(monkeypatch: pytest.MonkeyP
     assert verdicts(played(HARMED)) == {("wiki", Verdict.DOWN_BESIDE_SNAPSHOT)}
 
 
-def test_a_search_that_ends_without_a_reason_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bounds, "MAX_ROUNDS", 1)
-    assert verdicts(played(HARMED)) == {("wiki", Verdict.UNFINISHED)}
+def test_a_repair_without_its_bisection_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(release, "after_repair", lambda *_task: None)
+    assert verdicts(played(REPAIRS["library, no clue"])) == {("wiki", Verdict.UNFINISHED)}
 
 
-def test_a_snapshot_for_each_try_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshots, "_thin_out", lambda *_target, **_expiry: None)
-    night = played(replace(HARMED, offered=(LIBRARY,), harms={"wiki": Harm.MODULE_BREAKS}))
-    assert verdicts(night) == {("wiki", Verdict.SNAPSHOTS_PILE_UP)}
+def test_a_rollback_without_a_kept_state_breaks_promise_5(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(keeping, "_save", lambda _keeper, _plan, name, _before: name)
+    assert ("wiki", Verdict.WRITES_LOST) in verdicts(played(HARMED))
 
 
 def test_a_snapshot_that_is_gone_in_the_morning_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,7 +59,7 @@ def test_a_snapshot_that_is_gone_in_the_morning_breaks_promise_4(monkeypatch: py
 
 
 def test_each_report_must_name_a_guest_that_is_still_down(monkeypatch: pytest.MonkeyPatch) -> None:
-    scenario = replace(HARMED, without_snapshots=("wiki",))
+    scenario = replace(HARMED, guests=("wiki", "dns"), without_snapshots=("wiki",))
     assert played(scenario, next_night=True).broken == []
     monkeypatch.setattr(report_summary, "attention", lambda *_entries: [])
     found = [(finding.night, finding.verdict) for finding in played(scenario, next_night=True).broken]

@@ -18,6 +18,8 @@ from tests.support import careful
 
 #: Small clusters play faster. The name server is never the canary, so the other guest is patched first.
 PLAIN, UNDER_HA, WITH_VM = ("wiki", "dns"), ("shop", "dns"), ("erp", "dns")
+#: A guest that was rolled back because it did not boot gets its other updates in the next run.
+AFTER_ROLLBACK = {Verdict.WRITES_KEPT, Verdict.LIMITED}
 NO_DNS = Fault(Trouble.DNS, "wiki", -10, seconds=100)
 #: Each kind of fault that passes, in nights that have several of them.
 PASSING = {
@@ -89,7 +91,9 @@ def test_faults_that_pass_cost_no_update_and_raise_no_alarm(name: str) -> None:
 )
 def test_a_harmed_canary_works_in_the_morning(guests: tuple[str, ...], harm: Harm) -> None:
     night = played(Scenario(guests=guests, harms={guests[0]: harm}, rebalances_on_start=True))
-    assert verdicts(night) <= {("dns", Verdict.HALTED), ("dns", Verdict.SPARED)}
+    own = AFTER_ROLLBACK if harm is Harm.DOES_NOT_START else set()
+    assert {verdict for guest, verdict in verdicts(night) if guest == guests[0]} == own
+    assert {verdict for guest, verdict in verdicts(night) if guest == "dns"} <= {Verdict.HALTED, Verdict.SPARED}
     assert night.damaged == {guests[0]}
 
 
@@ -113,9 +117,10 @@ def test_a_guest_that_is_restarted_under_its_script_is_checked_and_patched_again
     assert night.broken == []
 
 
-def test_only_the_kernel_is_held_back_after_a_vm_has_not_booted() -> None:
-    night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}))
-    assert night.findings == []
+def test_only_the_kernel_is_held_back_in_the_run_after_a_vm_has_not_booted() -> None:
+    nights = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}), next_night=True)
+    assert nights.broken == []
+    assert {one.verdict for one in nights.findings if one.night == 2} == {Verdict.WRITES_KEPT}
 
 
 @pytest.mark.parametrize("listed", ["rightly", "under the name of the VM", "not at all"])
@@ -138,15 +143,14 @@ def test_a_named_vm_that_does_not_boot_is_rolled_back_after_its_file_was_read_ag
     night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}))
     assert any(300 < seconds < 900 for seconds in readings), "no reading while the boot was awaited"
     assert any("erp on pve1 is rolled back to" in line for line in night.story)
-    # A snapshot that the inventory denies counts as gone, so nothing removes it after the run.
-    assert verdicts(night) == ({("erp", Verdict.SNAPSHOTS_PILE_UP)} if listed == "not at all" else set())
+    assert verdicts(night) == {("erp", verdict) for verdict in AFTER_ROLLBACK}
 
 
 def test_a_vm_that_does_not_boot_is_rolled_back_although_somebody_switches_it_off_and_on() -> None:
     power_cycle = Fault(Trouble.DOWN, "erp", 140, is_aimed=True, seconds=100)
     night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(power_cycle,)))
     assert night.struck == 1
-    assert night.findings == []
+    assert verdicts(night) == {("erp", verdict) for verdict in AFTER_ROLLBACK}
 
 
 def test_a_vm_that_somebody_stops_during_its_boot_is_neither_started_nor_rolled_back() -> None:
@@ -178,7 +182,7 @@ def test_a_guilty_version_stays_held_if_the_guest_moves_during_a_later_reboot() 
     move = Fault(Trouble.MIGRATION, "wiki", 135, is_aimed=True)
     night = played(Scenario(guests=("wiki",), harms={"wiki": Harm.SERVICE_FAILS}, faults=(move,)), next_night=True)
     assert night.struck == 1
-    assert sum("is rolled back to" in line for line in night.story) == 1
+    assert (night.pending["wiki"], night.findings) == (["wiki-server"], [])
 
 
 def test_the_next_report_still_asks_for_attention_to_a_guest_that_cannot_start() -> None:
@@ -191,7 +195,7 @@ def test_the_next_report_still_asks_for_attention_to_a_guest_that_cannot_start()
 def test_a_pool_that_runs_short_during_a_patch_costs_no_disk_and_is_told() -> None:
     short = Fault(Trouble.METADATA, "wiki", 10, is_aimed=True, seconds=ALL_NIGHT)
     night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.SERVICE_FAILS}, faults=(short,)))
-    assert verdicts(night) == {("wiki", Verdict.DOWN), ("dns", Verdict.HALTED)}
+    assert verdicts(night) == {("wiki", Verdict.LIMITED), ("dns", Verdict.HALTED)}
 
 
 def test_the_judge_sees_an_outage_that_counts_as_a_failure_and_a_night_plays_alike_twice(

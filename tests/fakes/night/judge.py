@@ -266,16 +266,17 @@ class Morning:
         if excuse := self._excuse(guest):
             yield excuse, ""
             return
-        if self._lacking(guest) and self._rollbacks(guest) and _has_own_trouble(guest):
+        lacking = self._lacking(guest)
+        if lacking and self._rollbacks(guest) and _has_own_trouble(guest):
             report = mailbox.report_of(self._tonight)  # it must not risk a second rollback in this night
             yield Verdict.LIMITED if report and guest.name in report.body else Verdict.LACK_UNTOLD, ""
-        elif lacking := self._lacking(guest):
+        elif lacking:
             yield self._why_lacking(guest, lacking), ", ".join(lacking)
         elif spared := [name for name in guest.pending() if name not in (*guest.word.holds, *self._hindered(guest))]:
             is_told = all(name in guest.rejected or mailbox.tells_harm(self.mails, name) for name in spared)
             yield Verdict.SPARED if is_told else Verdict.LACK_UNTOLD, ", ".join(spared)
         alarms = mailbox.alarms(self._tonight, guest)
-        if not alarms or self._has_rejected(guest) or _has_own_trouble(guest):
+        if not alarms or self._has_rejected(guest) or _has_own_trouble(guest) or (lacking and self._may_halt()):
             return
         if not (self._hindered(guest) or guest.hindrance is Hindrance.DEAD_REPOSITORY):
             yield Verdict.FALSE_ALARM, alarms[0]

@@ -56,7 +56,7 @@ def test_the_overview_shows_a_run_first_and_follows_its_progress(
     url, sim = site
     page = open_console(url, "operator@example.com")
     page.goto("/console")
-    task = page.locator("#running li")
+    task = page.locator("#running li").first
     expect(task).to_contain_text("3 of 5 guests done (1 failed); patching web2")
     expect(page.locator("#connection")).to_have_text("Live")
     for width, height in ((390, 844), (1366, 768)):

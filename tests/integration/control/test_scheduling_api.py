@@ -58,7 +58,8 @@ def test_a_refused_change_loses_nothing(schedule: dict[str, Any], operator: http
             answer = operator.put(path, content=json.dumps(body | change), headers={"content-type": "application/json"})
             assert answer.status_code in {400, 404, 422}, change
         stored = operator.put(path, json=body).json()
-        assert stored | {"changes": None} == before | {"changes": None}
+        of_the_answer = dict.fromkeys(("changes", "brief", "preview"))
+        assert stored | of_the_answer == before | of_the_answer
 
 
 def test_a_calendar_program_signs_in_with_a_token_as_password(operator: httpx.Client, anonymous: httpx.Client) -> None:
