@@ -220,6 +220,8 @@ class Unattended:
 
     suspects: list[RecentUpdate]
     others: list[RecentUpdate]
+    #: Those that could be downgraded by themselves; some must stay only because an irreversible update needs them.
+    reversible: list[RecentUpdate]
     #: Why the likeliest suspect is not among them; empty if it is.
     refusal: str
     #: The sign of a migration of the first suspect that has one, and whether it forbids all downgrades.
@@ -238,6 +240,7 @@ def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: da
     if not suspects and len(updates) == 1:
         suspects = likely = list(by_source)
     stays = {one.source for one in updates if one.blocked_by or refusal(one.source, [one], now)}
+    reversible = [one for one in updates if one.source not in stays]
     while needed := {name for source in stays for name in by_source[source].needs or () if name in by_source} - stays:
         stays |= needed
     lead = next(iter(named(updates, suspects[:1])), None)
@@ -251,6 +254,7 @@ def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: da
     return Unattended(
         suspects=[by_source[source] for source in first],
         others=[by_source[source] for source in rest],
+        reversible=reversible,
         refusal=_why_it_stays(suspects[0], updates, now) if is_refused and updates else "",
         migration=sign,
         has_migrated=bool(lead and lead.migration) or (bool(sign) and not first and not rest),

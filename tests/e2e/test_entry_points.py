@@ -44,6 +44,7 @@ def site(tmp_path) -> Iterator[Site]:
     with open_site(tmp_path) as made:
         made.lab.power.simulated(DB).write_packages([])
         made.lab.power.simulated(WEB).write_packages([Package(GUILTY, "1.0-1", VERSION, security=True)])
+        made.lab.power.simulated(WEB).name_release()
         yield made
 
 

@@ -87,6 +87,21 @@ def test_a_dry_run_leaves_every_file_as_it_is(site: Site, vmid: int, cold: bool)
     assert {name for name, _, _ in changes(operation)} == set(NEW)
 
 
+def test_an_excluded_package_stays(site: Site, vmid: int) -> None:
+    """This precedes the other patches: a renewed container looks restored, and its undone updates are then pinned."""
+    before = versions(site, vmid)
+    excluded = ["nanny-demo-lib", "nanny-demo-tls"]
+    planned = site.execute(mode="dry-run", exclude=excluded)
+    operation = site.execute(exclude=excluded)
+    assert_ok(operation)
+    reported = changes(operation)
+    assert reported == changes(planned) == changed(before, versions(site, vmid))
+    assert {name for name, _, _ in reported} == set(NEW) - set(excluded)
+    # An exclusion is no hold: nothing of it stays behind.
+    assert site.inside(vmid, "apt-mark", "showhold").stdout == b""
+    assert {name for name, _, _ in upgradable(site, vmid)} == set(excluded)
+
+
 @pytest.mark.rows("G0-PT-01", "G0-PT-04")
 def test_an_apply_upgrades_exactly_what_it_reports(site: Site, vmid: int) -> None:
     before = versions(site, vmid)
@@ -112,20 +127,6 @@ def test_container_id_is_accepted_in_three_formats(site: Site, written: str) -> 
     assert operation["outcome"] == "nothing_to_do", operation
     assert (operation["lxc_id"], operation["vmid"]) == (f"lxc-{vmid}", str(vmid))
     assert site.output(operation).splitlines()[0] == site.lab.cluster.guests[vmid].name
-
-
-def test_an_excluded_package_stays(site: Site, vmid: int) -> None:
-    before = versions(site, vmid)
-    excluded = ["nanny-demo-lib", "nanny-demo-tls"]
-    planned = site.execute(mode="dry-run", exclude=excluded)
-    operation = site.execute(exclude=excluded)
-    assert_ok(operation)
-    reported = changes(operation)
-    assert reported == changes(planned) == changed(before, versions(site, vmid))
-    assert {name for name, _, _ in reported} == set(NEW) - set(excluded)
-    # An exclusion is no hold: nothing of it stays behind.
-    assert site.inside(vmid, "apt-mark", "showhold").stdout == b""
-    assert {name for name, _, _ in upgradable(site, vmid)} == set(excluded)
 
 
 def test_only_option_upgrades_just_the_named_package(site: Site, vmid: int) -> None:

@@ -43,6 +43,7 @@ def night(opened: Site, guest: Guest, mailbox: Mailbox) -> dict[str, Any]:
         "mails": mails(mailbox),
         "target": target,
         "report": answer(opened, "patch", "show", target["order_id"])["report"],
+        "first": answer(opened, "patch", "show", target["verdict"]["search"]["tries"][0]["order_id"]),
         "serves": guest.does(f"within {READY} works"),
         "updated": [name for name, version in versions(guest).items() if version != before[name]],
         "pending": guest.pending(),

@@ -21,6 +21,9 @@ MONDAY, SUNDAY = 0, 6
 
 def prepare(stage: Stage, lab: Lab, registry: str) -> None:
     """Give the guests their services and updates, and check them for updates. Raises MachineError."""
+    for vmid in (WEB, DB):
+        if not lab.cluster.guests[vmid].real:
+            lab.power.simulated(vmid).name_release()
     demo_shop.install(lab)
     demo_cve.expose(lab, MAIL)
     demo_applications.install(lab)

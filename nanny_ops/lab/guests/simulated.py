@@ -139,6 +139,10 @@ class SimulatedGuest:
         path.write_text(script)
         path.chmod(0o755)
 
+    def name_release(self) -> None:
+        """Let apt tell that the updates are the distribution's own, so that they may be downgraded automatically."""
+        self.table.with_name("codename").write_text("bookworm\n")
+
     def write_packages(self, packages: list[Package]) -> None:
         """Replace the table of packages."""
         rows = (f"{p.name}\t{p.installed}\t{p.candidate}\t{'security' if p.security else '-'}\n" for p in packages)

@@ -40,6 +40,8 @@ COLUMNS: dict[str, Column] = {
     "reason": Extra("reason"),
 }
 Order = Annotated[str, id_argument("TASK", "patches")]
+#: No bisection has more steps.
+_MAX_STEPS = 99
 
 
 def _newest_of_guest(typed: str) -> str:
@@ -49,10 +51,11 @@ def _newest_of_guest(typed: str) -> str:
             guests = client.inventory("guests", ALL)
             if any(str(guest.get(key)) == typed for guest in guests for key in ("name", "vmid")):
                 guest = pick(guests, typed, GUEST_NAMES, "guest")
-                # A check of every few hours would hide the patch.
+                # A check of every few hours would hide the patch, and so would the steps of its bisection.
                 for mode in ("apply", ""):
-                    if found := client.patches(1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode=mode):
-                        return found[0].id
+                    found = client.patches(_MAX_STEPS + 1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode=mode)
+                    if patches := [one for one in found if not (one.downgrade and one.downgrade.is_search_step)]:
+                        return patches[0].id
                 raise NotFound(f"{guest['name']} has no patch task on its node; 'nanny-ops patch list' shows all.")
     return str(prefix_callback("patches")(typed))
 

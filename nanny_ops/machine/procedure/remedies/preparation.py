@@ -45,7 +45,7 @@ def begin(context: JobContext, failure: RunResult, stdout: bytes, *, can_recheck
     if context.plan.undo is not None:
         names = [*context.plan.undo.suspects, *names]
     found = downgrade.unattended(names, updates, context.now())
-    reversible = [one.name for update in (*found.suspects, *found.others) for one in update.packages if one.version]
+    reversible = [one.name for update in found.reversible for one in update.packages if one.version]
     can_try = can_recheck and facts.rollback_cause is None
     context.remember(
         remedies=RemedyState(
