@@ -53,8 +53,8 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.regressions import check as regression_check
-from nanny_ops.machine.procedure.remedies.undo import UndoWorkflow
 from nanny_ops.machine.procedure.snapshot_record import Records
+from nanny_ops.machine.procedure.undo_workflow import UndoWorkflow
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, script_options
 from nanny_ops.machine.proxmox.pmxcfs import PMXCFS

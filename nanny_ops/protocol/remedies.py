@@ -1,6 +1,7 @@
 """What a job has done about a guest that its updates broke, and the task that does the same for an earlier patch."""
 
 from dataclasses import dataclass, field
+from enum import StrEnum, auto
 from typing import Annotated
 
 from annotated_types import Ge, MaxLen
@@ -10,6 +11,40 @@ from nanny_ops.protocol.outside_state import Files
 
 #: Maximum number of packages that a report names as reversible.
 MAX_REVERSIBLE = 5000
+
+
+class Remedy(StrEnum):
+    """What is done next."""
+
+    DOWNGRADE_SUSPECTS = auto()
+    DOWNGRADE_OTHERS = auto()
+    #: Reinstall the harmless updates. The control plane does this; the job does the other remedies.
+    BISECT = auto()
+    ROLL_BACK = auto()
+    #: Leave the broken guest as it is, and notify the admin.
+    ALERT = auto()
+    #: The guest works, and nothing is left to do.
+    NONE = auto()
+
+
+class Reason(StrEnum):
+    """Why a remedy was chosen."""
+
+    KEEPS_DATA = auto()
+    REPAIRED = auto()
+    SWITCHED_OFF = auto()
+    # Why a guest is rolled back instead of downgraded:
+    NOT_RUNNING = auto()
+    MIGRATED = auto()
+    NO_DOWNGRADE = auto()
+    INEFFECTIVE = auto()
+    # Why it is not rolled back either:
+    IN_DOUBT = auto()
+    ROLLED_BACK_BEFORE = auto()
+    NO_SNAPSHOT = auto()
+    OUTSIDE_CHANGES = auto()
+    SHARED_VOLUME = auto()
+    STATE_NOT_KEPT = auto()
 
 
 @dataclass(frozen=True, kw_only=True)

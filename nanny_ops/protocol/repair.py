@@ -7,8 +7,7 @@ from dataclasses import dataclass, field
 
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.image_name import short
-from nanny_ops.protocol.logic.remedy import Reason, Remedy
-from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.remedies import Reason, Remedies, Remedy
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.plural import counted, first_of

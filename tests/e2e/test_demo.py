@@ -57,7 +57,7 @@ KEPT = {
     "ask-rollback": "ask 'Why was web1 rolled back?'",
     "patch-dry-run": "patch 101 --dry-run",
 }
-#: Two screens of 70 lines: the login, the night, the report with two repairs, the recovery, the downgrade, and what to try.
+#: Two screens of 70 lines: the login, the night, the report, the recovery, the downgrade, and what to try.
 MAX_LINES = 140
 
 

@@ -24,7 +24,6 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic import remedy
-from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, ResultMetadata
@@ -46,7 +45,7 @@ from nanny_ops.protocol.patch_report import (
 from nanny_ops.protocol.pins import as_output
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.rehearsal import Rehearsal
-from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.remedies import Remedies, Remedy
 from nanny_ops.protocol.report import WorkReport, as_text
 from nanny_ops.protocol.rollback import RollbackRequest
 from nanny_ops.protocol.text.clock import stamp

@@ -17,8 +17,7 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, selection_store
-from nanny_ops.control.patching import skips
-from nanny_ops.control.patching.failure import story
+from nanny_ops.control.patching.failure import skips, story
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import review_store

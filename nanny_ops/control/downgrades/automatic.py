@@ -23,10 +23,10 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import SearchStep
 from nanny_ops.protocol.logic import remedy
-from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.remedies import Remedy
 
 
 def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:

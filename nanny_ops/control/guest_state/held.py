@@ -8,9 +8,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.present import State
-from nanny_ops.control.patching import skips
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import held_suspects, held_versions
+from nanny_ops.control.patching.failure import held_suspects, held_versions, skips
 from nanny_ops.control.patching.store import package_store, patch_store
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
 from nanny_ops.protocol.patch_report import restored

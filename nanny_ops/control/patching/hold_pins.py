@@ -19,8 +19,8 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import hold, skips
-from nanny_ops.control.patching.failure import pinning
+from nanny_ops.control.patching import hold
+from nanny_ops.control.patching.failure import pinning, skips
 from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.patch_scripts.distribution import script_for

@@ -45,7 +45,6 @@ from nanny_ops.control.patching import (
     scheduled_scan,
     script_support,
     served_storages,
-    skips,
     snapshot_retention,
     status_update,
     updater,
@@ -60,6 +59,7 @@ from nanny_ops.control.patching.failure import (
     patch_story,
     pinned_fixes,
     search_step,
+    skips,
     withholding,
 )
 from nanny_ops.control.patching.observation import period as observation_period

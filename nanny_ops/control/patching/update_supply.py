@@ -6,7 +6,8 @@ from datetime import datetime
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import chosen_holds, skips
+from nanny_ops.control.patching import chosen_holds
+from nanny_ops.control.patching.failure import skips
 from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.logic import target_key

@@ -10,8 +10,8 @@ from nanny_ops.control.guests import naming
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import skips, status_update
-from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, pinning, story
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, pinning, skips, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.failure.suspects import Suspects

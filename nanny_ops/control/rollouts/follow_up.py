@@ -14,6 +14,7 @@ from nanny_ops.control.rollouts import (
     backup_check,
     lock,
     next_order,
+    repair_result,
     retry,
     target_end,
     transition,
@@ -22,7 +23,6 @@ from nanny_ops.control.rollouts import (
     window,
 )
 from nanny_ops.control.rollouts.repair import choice
-from nanny_ops.control.rollouts.repair import result as repair_result
 from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target

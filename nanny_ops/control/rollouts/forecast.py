@@ -15,16 +15,8 @@ from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import capacity as order_capacity
-from nanny_ops.control.patching import (
-    backup_storage,
-    cve,
-    estimate,
-    image,
-    served_storages,
-    skips,
-    updater,
-)
-from nanny_ops.control.patching.failure import condition, held_versions, withholding
+from nanny_ops.control.patching import backup_storage, cve, estimate, image, served_storages, updater
+from nanny_ops.control.patching.failure import condition, held_versions, skips, withholding
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match

@@ -8,8 +8,7 @@ from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import search_summary
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.rollouts import failure_recording
-from nanny_ops.control.rollouts.repair import result as repair_result
+from nanny_ops.control.rollouts import failure_recording, repair_result
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic.judge import Facts, judge

@@ -19,9 +19,8 @@ from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import offered_store, package_store
 from nanny_ops.control.patching.store.package_store import Package
-from nanny_ops.control.rollouts import after_failure, image_limit, updater_limit
+from nanny_ops.control.rollouts import after_failure, image_limit, repair_result, updater_limit
 from nanny_ops.control.rollouts import tested as rollout_tested
-from nanny_ops.control.rollouts.repair import result as repair_result
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
 from nanny_ops.control.rollouts.store.rollout_store import Target

@@ -14,8 +14,8 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import hold_admin, hold_pins, skips, unpin
-from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, unheld_pins
+from nanny_ops.control.patching import hold_admin, hold_pins, unpin
+from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, skips, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.package_pattern import first_match

@@ -23,7 +23,7 @@ import msgspec
 
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed
 from nanny_ops.machine.interface.verbs import JOBS, Job, JobResult, ScriptJob
-from nanny_ops.machine.migrations import retired_options
+from nanny_ops.machine.launch import retired_options
 
 #: Folder of the jobs in the state directory of the agent or its helper.
 FOLDER = "jobs"

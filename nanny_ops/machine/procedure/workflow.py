@@ -28,6 +28,7 @@ from nanny_ops.machine.procedure import (
     reachability,
     reason,
     rebalancing,
+    remedy_state,
     replacements,
     restarts,
     rollback,
@@ -41,33 +42,33 @@ from nanny_ops.machine.procedure.downgrade import (
     image_saving,
     images,
     ordered,
+    reboot,
     reporting,
     restoring,
     saving,
     search_protection,
     search_step,
 )
+from nanny_ops.machine.procedure.downgrade.migration import signs
 from nanny_ops.machine.procedure.health import already_failed, dpkg_failure, readability, result, updater_suspects
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
-from nanny_ops.machine.procedure.migration import signs
 from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.pins import after_patch as pins
 from nanny_ops.machine.procedure.regressions import check as regression_check
 from nanny_ops.machine.procedure.regressions import start_period
-from nanny_ops.machine.procedure.remedies import decision, preparation, reboot
-from nanny_ops.machine.procedure.remedies import state as remedy_state
+from nanny_ops.machine.procedure.remedies import decision, preparation
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.updaters import listing as updater_listing
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.updaters import step as updater_step
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe, packages_or_none
 from nanny_ops.protocol.logic import step_end
-from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, MAX_PATHS, PatchReport
 from nanny_ops.protocol.probe import STATELESS
+from nanny_ops.protocol.remedies import Remedy
 
 SCRIPT = "script"
 #: The line by which a script says that it has the option ``--put-back``.

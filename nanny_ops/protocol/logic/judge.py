@@ -14,7 +14,6 @@ from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.logic import health, not_running, order_end, step_end, trial_text
-from nanny_ops.protocol.logic.remedy import Reason, Remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -32,7 +31,7 @@ from nanny_ops.protocol.patch_report import (
     restored,
 )
 from nanny_ops.protocol.pve import pending_changes
-from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.remedies import Reason, Remedies, Remedy
 from nanny_ops.protocol.repair import DowngradedUpdate, Repair
 from nanny_ops.protocol.text.clock import age_seconds, parse_reported, stamp_optional
 from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason

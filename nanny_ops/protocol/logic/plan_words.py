@@ -9,8 +9,9 @@ from nanny_ops.protocol import kept_by, kept_state
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import remedy
-from nanny_ops.protocol.logic.remedy import NO_PROTECTION, Facts, Remedy, lacks_protection
+from nanny_ops.protocol.logic.remedy import NO_PROTECTION, Facts, lacks_protection
 from nanny_ops.protocol.patch_order import ANY_COUNT
+from nanny_ops.protocol.remedies import Remedy
 from nanny_ops.protocol.rollout import (
     IMAGES,
     RESTART_SERVICES,

@@ -6,8 +6,9 @@ last resort, happens at most once, and only if the state that it discards can be
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from enum import StrEnum, auto
 from typing import NamedTuple
+
+from nanny_ops.protocol.remedies import Reason, Remedy
 
 #: Said before anything else about an order that installs and asks for no protection.
 NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
@@ -16,40 +17,6 @@ NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
 def lacks_protection(mode: str, protect: str) -> bool:
     """Return whether an order installs updates and asks for neither a snapshot nor a backup."""
     return mode == "apply" and protect == "none"
-
-
-class Remedy(StrEnum):
-    """What is done next."""
-
-    DOWNGRADE_SUSPECTS = auto()
-    DOWNGRADE_OTHERS = auto()
-    #: Reinstall the harmless updates. The control plane does this; the job does the other remedies.
-    BISECT = auto()
-    ROLL_BACK = auto()
-    #: Leave the broken guest as it is, and notify the admin.
-    ALERT = auto()
-    #: The guest works, and nothing is left to do.
-    NONE = auto()
-
-
-class Reason(StrEnum):
-    """Why a remedy was chosen."""
-
-    KEEPS_DATA = auto()
-    REPAIRED = auto()
-    SWITCHED_OFF = auto()
-    # Why a guest is rolled back instead of downgraded:
-    NOT_RUNNING = auto()
-    MIGRATED = auto()
-    NO_DOWNGRADE = auto()
-    INEFFECTIVE = auto()
-    # Why it is not rolled back either:
-    IN_DOUBT = auto()
-    ROLLED_BACK_BEFORE = auto()
-    NO_SNAPSHOT = auto()
-    OUTSIDE_CHANGES = auto()
-    SHARED_VOLUME = auto()
-    STATE_NOT_KEPT = auto()
 
 
 class Choice(NamedTuple):

@@ -10,10 +10,9 @@ from nanny_ops.protocol import data_loss, record_text
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.kept_state import MAX_COMMAND, KeptState
 from nanny_ops.protocol.logic.judge import Facts, OrderFacts, judge
-from nanny_ops.protocol.logic.remedy import Reason
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import PatchReport, ServiceChange, Watch
-from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.remedies import Reason, Remedies
 from nanny_ops.protocol.result_record import ResultRecord
 
 AT = datetime(2027, 1, 9, 2, tzinfo=UTC)

@@ -53,7 +53,9 @@ def _newest_of_guest(typed: str) -> str:
                 guest = pick(guests, typed, GUEST_NAMES, "guest")
                 # A check of every few hours would hide the patch, and so would the steps of its bisection.
                 for mode in ("apply", ""):
-                    found = client.patches(_MAX_STEPS + 1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode=mode)
+                    found = client.patches(
+                        _MAX_STEPS + 1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode=mode
+                    )
                     if patches := [one for one in found if not (one.downgrade and one.downgrade.is_search_step)]:
                         return patches[0].id
                 raise NotFound(f"{guest['name']} has no patch task on its node; 'nanny-ops patch list' shows all.")

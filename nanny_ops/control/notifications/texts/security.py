@@ -8,8 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts.text import Text
-from nanny_ops.control.patching import skips
-from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure import held_versions, skips
 from nanny_ops.control.schedules import next_run
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.report import guests_and_hosts

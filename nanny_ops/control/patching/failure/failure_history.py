@@ -37,11 +37,11 @@ from nanny_ops.control.patching.store import failure_history_store, package_stor
 from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.logic import health, step_end
-from nanny_ops.protocol.logic.remedy import Reason
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.remedies import Reason
 from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.verdict import DOWN, PASSED, Breakage, TargetVerdict

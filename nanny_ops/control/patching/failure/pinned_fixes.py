@@ -10,8 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
-from nanny_ops.control.patching import skips
-from nanny_ops.control.patching.failure import held_versions, pinning, unheld_pins
+from nanny_ops.control.patching.failure import held_versions, pinning, skips, unheld_pins
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version

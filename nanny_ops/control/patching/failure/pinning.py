@@ -10,8 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import skips
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, skips
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.patching.store.offered_store import Version

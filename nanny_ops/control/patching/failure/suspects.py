@@ -1,4 +1,4 @@
-"""The suspects of a team, and which of them each target leaves. ``patching/skips.py`` adds the holds of users.
+"""The suspects of a team, and which of them each target leaves. ``skips.py`` adds the holds of users.
 
 A target leaves its own suspects, and the versions that an admin has undone on it. The other targets leave a version
 that is accused, in doubt on two targets, or undone on two, unless some target runs it well. A doubt and an undo do not

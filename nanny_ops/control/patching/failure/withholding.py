@@ -7,8 +7,8 @@ from datetime import datetime, timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import skips, status_update
-from nanny_ops.control.patching.failure import pinning, undone_patch
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import pinning, skips, undone_patch
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec

@@ -8,7 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import explanation, skips, status_update
+from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
 from nanny_ops.control.patching.failure import (
     failure_history,
@@ -16,6 +16,7 @@ from nanny_ops.control.patching.failure import (
     left_broken,
     next_steps,
     patch_story,
+    skips,
 )
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import patch_store

@@ -7,8 +7,9 @@ from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic import remedy, target_key
-from nanny_ops.protocol.logic.remedy import Facts, Remedy
+from nanny_ops.protocol.logic.remedy import Facts
 from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.remedies import Remedy
 
 DOWNGRADES = frozenset({Remedy.DOWNGRADE_SUSPECTS, Remedy.DOWNGRADE_OTHERS})
 

@@ -13,10 +13,9 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.dependency import CLIENT
-from nanny_ops.protocol.logic.remedy import Remedy
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
-from nanny_ops.protocol.remedies import Undo
+from nanny_ops.protocol.remedies import Remedy, Undo
 
 
 def next_remedy(run: Run, target: Target, machine: Candidate) -> StoredOrder:

@@ -10,9 +10,8 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.control.rollouts import target_end, verification, version_limit
+from nanny_ops.control.rollouts import repair_result, target_end, verification, version_limit
 from nanny_ops.control.rollouts import verdict as rollout_verdict
-from nanny_ops.control.rollouts.repair import result as repair_result
 from nanny_ops.control.rollouts.repeat import others, progress, snapshots
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target

@@ -13,7 +13,10 @@ from functools import partial
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import probe, script_record, step_script, target_query
-from nanny_ops.machine.procedure.downgrade import arguments, installed, restoring, saving
+from nanny_ops.machine.procedure import remedy_state as state
+from nanny_ops.machine.procedure.downgrade import arguments, installed, reboot, restoring, saving
+from nanny_ops.machine.procedure.downgrade.migration import data_copy, signs
+from nanny_ops.machine.procedure.downgrade.migration.data_files import Listing
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import result, sample
@@ -21,9 +24,6 @@ from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Breakdown, Failure, RemedyState
 from nanny_ops.machine.procedure.kept_state import patch_job
-from nanny_ops.machine.procedure.migration import data_copy, signs
-from nanny_ops.machine.procedure.migration.data_files import Listing
-from nanny_ops.machine.procedure.remedies import reboot, state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.machine.trust.downgrade import STEP_MARK
@@ -31,12 +31,11 @@ from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.agents.restart import DATABASE
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic import health
-from nanny_ops.protocol.logic.remedy import Reason, Remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.outside_state import MAX_NAMED
 from nanny_ops.protocol.patch_report import MAX_STEPS, RemainingPackage, Suspect
-from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.remedies import Reason, Remedies, Remedy
 
 KEEP, REINSTALL = "keep-state", "reinstall"
 ROUNDS = {Remedy.DOWNGRADE_SUSPECTS: "downgrade", Remedy.DOWNGRADE_OTHERS: "downgrade-others"}

@@ -12,10 +12,10 @@ from pathlib import Path
 import msgspec
 
 from nanny_ops.machine.procedure.downgrade import record_file
+from nanny_ops.machine.procedure.downgrade.migration import changes, data_files, signs
+from nanny_ops.machine.procedure.downgrade.migration.data_files import Folder, Listing
 from nanny_ops.machine.procedure.downgrade.record import FOLDER, Record
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.migration import changes, data_files, signs
-from nanny_ops.machine.procedure.migration.data_files import Folder, Listing
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import Downgrade
 

@@ -12,7 +12,7 @@ import msgspec
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.applications import discovery, update
-from nanny_ops.machine.procedure.downgrade import installed, restoring
+from nanny_ops.machine.procedure.downgrade import installed, reboot, restoring
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import dpkg_failure, sample
@@ -23,7 +23,6 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import start_period
 from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
 from nanny_ops.machine.procedure.regressions.search_scope import APPLICATION_SERVER
-from nanny_ops.machine.procedure.remedies import reboot
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.protocol.application import Applications, ImageUpdate

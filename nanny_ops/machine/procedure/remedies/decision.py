@@ -3,16 +3,17 @@
 from dataclasses import replace
 
 from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.procedure import remedy_state as state
 from nanny_ops.machine.procedure.downgrade import automatic
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.kept_state import patch_job
 from nanny_ops.machine.procedure.outside_state import guard
-from nanny_ops.machine.procedure.remedies import state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import snapshot
 from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.logic import remedy
-from nanny_ops.protocol.logic.remedy import Choice, Facts, Reason, Remedy
+from nanny_ops.protocol.logic.remedy import Choice, Facts
+from nanny_ops.protocol.remedies import Reason, Remedy
 from nanny_ops.protocol.snapshot import maker_of
 
 ROLLBACK = "rollback"

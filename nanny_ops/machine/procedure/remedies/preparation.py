@@ -4,13 +4,13 @@ from collections.abc import Sequence
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
+from nanny_ops.machine.procedure import remedy_state as state
 from nanny_ops.machine.procedure.downgrade import dependencies, installed, record
+from nanny_ops.machine.procedure.downgrade.migration import signs
 from nanny_ops.machine.procedure.downgrade.record import Record
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Breakdown, Failure, RemedyState
-from nanny_ops.machine.procedure.migration import signs
-from nanny_ops.machine.procedure.remedies import state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol import downgrade

@@ -6,7 +6,8 @@ from itertools import combinations, product
 
 import pytest
 
-from nanny_ops.protocol.logic.remedy import Facts, Reason, Remedy, choose, why_no_rollback
+from nanny_ops.protocol.logic.remedy import Facts, choose, why_no_rollback
+from nanny_ops.protocol.remedies import Reason, Remedy
 
 pytestmark = pytest.mark.safeguard
 SUSPECTS, OTHERS, BISECT, ROLL_BACK, ALERT, NONE = Remedy

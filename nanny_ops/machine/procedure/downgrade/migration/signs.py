@@ -12,12 +12,12 @@ from pathlib import Path, PurePosixPath
 
 import msgspec
 
+from nanny_ops.machine.procedure import remedy_state as state
+from nanny_ops.machine.procedure.downgrade.migration import changes, data_files
+from nanny_ops.machine.procedure.downgrade.migration.data_files import Folder, Listing
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health.baseline import FOLDER
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.migration import changes, data_files
-from nanny_ops.machine.procedure.migration.data_files import Folder, Listing
-from nanny_ops.machine.procedure.remedies import state
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate

@@ -1,7 +1,7 @@
 """What a guest or host skips: the holds of users, and the versions that are held after failures.
 
 Patches, plans, pins, pages and reports all ask here, so that they agree. A user's hold covers every version of the
-packages that match its pattern. A hold after a failure covers one version; ``failure/suspects.py`` has its rules.
+packages that match its pattern. A hold after a failure covers one version; ``suspects.py`` has its rules.
 """
 
 from collections.abc import Collection, Iterable

@@ -7,7 +7,7 @@ has made such changes before the patch, such as saving a file by renaming a new 
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from nanny_ops.machine.procedure.migration.data_files import DataFile, Folder
+from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile, Folder
 
 #: Bytes at the start of a file that name its format.
 MAGIC = 8

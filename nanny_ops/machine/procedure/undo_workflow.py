@@ -18,11 +18,11 @@ from nanny_ops.machine.procedure import (
     reason,
     rebalancing,
 )
+from nanny_ops.machine.procedure import remedy_state as state
 from nanny_ops.machine.procedure.downgrade import automatic, reporting
 from nanny_ops.machine.procedure.health import baseline_transfer, result
 from nanny_ops.machine.procedure.pins import after_patch as pins
 from nanny_ops.machine.procedure.regressions import start_period
-from nanny_ops.machine.procedure.remedies import state
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.workflow import Workflow
 from nanny_ops.machine.run import ProcessResult

@@ -50,7 +50,7 @@ Listing = dict[str, Folder]
 
 def query(root: str = "") -> Query:
     """Return the query for the list."""
-    return shell.query("../migration/data_files", root, seconds=SECONDS, max_output=MAX_OUTPUT)
+    return shell.query("../downgrade/migration/data_files", root, seconds=SECONDS, max_output=MAX_OUTPUT)
 
 
 def read(context: JobContext) -> Listing | None:
