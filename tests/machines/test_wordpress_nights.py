@@ -1,6 +1,6 @@
 """The main job on real input, with nobody at the console: a schedule patches Debian's WordPress on MariaDB.
 
-A vendor's release breaks the blog. The night rolls back, names it, and installs the updates that a downgrade can undo.
+One update among many breaks the blog. The night downgrades it, names it, and keeps the rest.
 """
 
 from typing import Any
@@ -20,33 +20,35 @@ def nights() -> list[dict[str, Any]]:
     return play_apart("tests.machines.wordpress_nights", wordpress_image)
 
 
-def test_the_first_patch_rolls_all_updates_back_and_suspects_wordpress(nights: list[dict[str, Any]]) -> None:
-    night = nights[0]
-    assert night["first"]["outcome"] == "rolled_back", night["output"]
-    assert night["first"]["report"]["suspects"][0]["name"] == "wordpress"
+def test_the_patch_suspects_wordpress_and_downgrades_it_without_a_rollback(nights: list[dict[str, Any]]) -> None:
+    report = nights[0]["report"]
+    assert not report["rolled_back"], nights[0]["output"]
+    assert report["suspects"][0]["name"] == report["downgraded"][0]["source"] == "wordpress"
 
 
-def test_each_mail_of_the_rollback_names_the_package_and_one_has_the_line(nights: list[dict[str, Any]]) -> None:
+def test_each_mail_of_the_repair_names_the_package_and_one_has_the_line(nights: list[dict[str, Any]]) -> None:
     night = nights[0]
-    mails = [mail for mail in night["mails"] if "rolled back" in mail or "rollback" in mail]
+    mails = [mail for mail in night["mails"] if "downgrade" in mail]
     assert any("weekly" in mail[:40] for mail in mails), night["mails"]
     assert all("wordpress" in mail for mail in mails)
     assert any("class-wp-forgotten.php" in mail for mail in mails)
 
 
-def test_the_same_night_installs_debians_updates_and_holds_back_wordpress(nights: list[dict[str, Any]]) -> None:
+def test_the_same_night_installs_debians_updates_and_holds_back_only_wordpress(nights: list[dict[str, Any]]) -> None:
     night = nights[0]
     assert night["target"]["outcome"] == "ok", night["output"]
     assert night["target"]["verdict"]["level"] in ("success", "warning"), night["target"]
     assert night["updated"] == ["apache2", "libapache2-mod-php8.2", "mariadb-server"]
-    assert "wordpress" in night["pending"]
-    assert "wordpress" in [one["name"] for one in night["target"]["verdict"]["search"]["held"]]
+    # If Debian has an update of the translations, apt keeps that too, since it needs the new WordPress.
+    assert set(night["pending"]) - {"wordpress-l10n"} == {"wordpress"}
 
 
 def test_the_guest_was_checked_before_and_after_debians_updates(nights: list[dict[str, Any]]) -> None:
     report = nights[0]["report"]
     assert {"apache2.service", "mariadb.service"} <= {name.split()[0] for name in report["watch"]["asked"]}
-    assert ("services", "after", True) in [(one["name"], one["stage"], one["healthy"]) for one in report["probes"]]
+    checks = [(one["stage"], one["healthy"]) for one in report["probes"] if one["name"] == "services"]
+    assert checks[-1][1], checks
+    assert ("after", False) in checks
     assert report["service_changes"] is not None
 
 

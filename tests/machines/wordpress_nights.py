@@ -23,6 +23,14 @@ from tests.support.waiting import until
 PACKAGES = "apache2 libapache2-mod-php8.2 mariadb-server wordpress"
 
 
+class DebianGuest(Guest):
+    """A guest whose offered updates count as Debian's own, so that they may be downgraded automatically."""
+
+    def script(self, call: str) -> str:
+        publish = "publish() { rm -r $TREES; add_repository $REPOSITORY Debian Debian stable bookworm; }"
+        return super().script(f"{publish}\n{call}")
+
+
 def answer(opened: Site, *words: str) -> Any:
     return json.loads(opened.command(*words, "--json").stdout)
 
@@ -43,7 +51,6 @@ def night(opened: Site, guest: Guest, mailbox: Mailbox) -> dict[str, Any]:
         "mails": mails(mailbox),
         "target": target,
         "report": answer(opened, "patch", "show", target["order_id"])["report"],
-        "first": answer(opened, "patch", "show", target["verdict"]["search"]["tries"][0]["order_id"]),
         "serves": guest.does(f"within {READY} works"),
         "updated": [name for name, version in versions(guest).items() if version != before[name]],
         "pending": guest.pending(),
@@ -65,7 +72,7 @@ def main(home: Path) -> None:
         serve_mail() as mailbox,
         (home / "guests.log").open("w", buffering=1) as log,
     ):
-        guest = Guest(opened, opened.lab.real_vmids()[0], scenario, log)
+        guest = DebianGuest(opened, opened.lab.real_vmids()[0], scenario, log)
         guest.set_up(image)
         guest.must("add_innocents", "offer_harm", "publish")
         opened.await_report(guest.vmid)
