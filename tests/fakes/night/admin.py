@@ -29,6 +29,7 @@ class _Backup(NamedTuple):
     volid: str
     storage: str
     disk: Disk
+    uid: str
 
 
 class Admin:
@@ -160,7 +161,7 @@ class Admin:
     def _back_up(self, guest: Inside, _act: Act) -> None:
         self._task(guest.entry.node, "POST", "vzdump", vmid=guest.entry.vmid, storage=BACKUPS)
         volid = self.cluster.state.storages[BACKUPS].volumes[""][-1].volid
-        self._backups[guest.label] = _Backup(volid, guest.storage, deepcopy(guest.disk))
+        self._backups[guest.label] = _Backup(volid, guest.storage, deepcopy(guest.disk), guest.entry.uid)
 
     def _restore(self, original: Inside, act: Act) -> None:
         cluster, backup = self.cluster, self._backups[original.label]
@@ -174,7 +175,7 @@ class Admin:
             self._stop(overwritten)
             node = overwritten.entry.node
             how["force"] = 1
-            if overwritten is not original and overwritten.entry.uid:  # Proxmox VE 9.3 refuses to overwrite it
+            if overwritten.entry.uid not in ("", backup.uid):  # Proxmox VE 9.3 refuses to overwrite it
                 self._task(node, "DELETE", f"{overwritten.entry.kind}/{vmid}", purge=1)
         self._task(node, "POST", kind, vmid=vmid, storage=backup.storage, unique=int(act.is_unique), **how)
         cluster.guests.pop(vmid, None)
