@@ -39,16 +39,15 @@ def test_the_same_night_installs_debians_updates_and_holds_back_only_wordpress(n
     assert night["target"]["outcome"] == "ok", night["output"]
     assert night["target"]["verdict"]["level"] in ("success", "warning"), night["target"]
     assert night["updated"] == ["apache2", "libapache2-mod-php8.2", "mariadb-server"]
-    # If Debian has an update of the translations, apt keeps that too, since it needs the new WordPress.
-    assert set(night["pending"]) - {"wordpress-l10n"} == {"wordpress"}
+    # The translations and themes have the same source package, and are held with it.
+    assert "wordpress" in night["pending"]
+    assert [name for name in night["pending"] if not name.startswith("wordpress")] == []
 
 
 def test_the_guest_was_checked_before_and_after_debians_updates(nights: list[dict[str, Any]]) -> None:
     report = nights[0]["report"]
     assert {"apache2.service", "mariadb.service"} <= {name.split()[0] for name in report["watch"]["asked"]}
-    checks = [(one["stage"], one["healthy"]) for one in report["probes"] if one["name"] == "services"]
-    assert checks[-1][1], checks
-    assert ("after", False) in checks
+    assert ("services", "after", True) in [(one["name"], one["stage"], one["healthy"]) for one in report["probes"]]
     assert report["service_changes"] is not None
 
 

@@ -22,6 +22,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import searches
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
@@ -71,7 +72,8 @@ def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
     for patch in investigation_store.degraded_since(tx, now - PATCH_PERIOD):
         if patch.outcome == Outcome.ROLLBACK_FAILED and patch_verdict.end_of(tx, patch) is not StepEnd.LOSS_STAYS:
             continue
-        if _is_left_to_rollback(tx, patch):
+        # A test of a bisection brings the failure back on purpose.
+        if _is_left_to_rollback(tx, patch) or (patch.parent_id and searches.is_search(tx, patch.parent_id)):
             continue
         verdict, agent = patch_verdict.of(patch), agent_store.find(tx, patch.agent_id)
         done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or EPOCH) - TICK)

@@ -30,10 +30,10 @@ def item_of(item: ReportTarget, record: ResultRecord | None = None) -> ReportIte
     return ReportItem(name=item.name, place=place_of(item), tone=tone, path=path).with_record(record)
 
 
-def number_of_updates(item: ReportTarget, count: int, noun: str) -> str:
+def number_of_updates(count: int, noun: str, fixes: int) -> str:
     """Return the number of a target's updates, with that of its security updates."""
     number = counted(count, noun)
-    return f"{number}, including {counted(len(item.security), 'security update')}" if item.security else number
+    return f"{number}, including {counted(fixes, 'security update')}" if fixes else number
 
 
 def result_words(result: str) -> str:

@@ -9,6 +9,7 @@ from nanny_ops.control.reports.ends.after_tries import End
 from nanny_ops.control.reports.target_item import item_of, number_of_updates, verdict_of
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import result_record
+from nanny_ops.protocol.downgrade import ReplacedPackage
 from nanny_ops.protocol.report import ReportTarget
 from nanny_ops.protocol.verdict import PASSED
 
@@ -27,17 +28,16 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     packages, held = downgrade_repair.packages(tx, patch, repair), downgrade_repair.held(tx, patch, repair)
     fixes = sorted({one.name for one in packages if one.security})
     today = condition.of(failure_history.of_target(tx, patch))
-    count = len(target.security) + len(target.others)
+    all_downgraded = downgrade_repair.packages(tx, patch, verdict_of(target).repair or repair)
     told = story.of_verdict(patch.id, verdict).as_record()
     record = result_record.merged(told, downgrade_repair.record(tx, patch, verdict)).adding(
         status=today.words if today.has_fault else "healthy",
-        installed=number_of_updates(target, count, "other update" if packages else "update") if count else None,
+        installed=_installed(target, all_downgraded, packages),
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         action=held_versions.for_urgent_fix(held) if fixes and held else None,
     )
     item = item_of(target, record)
     needs_attention = bool(item.advice) or today.may_be_broken
-    all_downgraded = downgrade_repair.packages(tx, patch, verdict_of(target).repair or repair)
     return End(
         item=replace(item, tone="bad" if today.may_be_broken else "warn" if needs_attention else "ok"),
         result=target.result,
@@ -48,3 +48,12 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
         needs_attention=needs_attention,
         codes=frozenset({_CODE}),
     )
+
+
+def _installed(target: ReportTarget, downgraded: list[ReplacedPackage], left: list[ReplacedPackage]) -> str:
+    """Return the number of updates that the guest has now, with those that the bisection has installed again."""
+    is_fix = {text.partition(" ")[0]: text in target.security for text in (*target.security, *target.others)}
+    is_fix |= {one.name: bool(one.security) for one in downgraded}
+    names = is_fix.keys() - {one.name for one in left}
+    noun = "other update" if left else "update"
+    return number_of_updates(len(names), noun, sum(is_fix[name] for name in names)) if names else ""

@@ -127,7 +127,8 @@ def _missing(tx: Tx, tries: Tries) -> tuple[set[str], list[str]]:
 def _installed(target: ReportTarget, tries: Tries) -> str:
     if not tries.record.kept:
         return "no updates"
-    return number_of_updates(target, tries.record.installed, "other update" if tries.record.held else "update")
+    noun = "other update" if tries.record.held else "update"
+    return number_of_updates(tries.record.installed, noun, len(target.security))
 
 
 def _has_failed_at_reboot(tx: Tx, patch: StoredOrder) -> bool:
