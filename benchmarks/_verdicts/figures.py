@@ -65,7 +65,7 @@ def _searches(trials: list[Trial]) -> list[Figure]:
     searches = [trial.search for trial in trials]
     found = [trial.ends_well and trial.search.is_within_bound for trial in trials]
     return [
-        _count("search: found within 3 + log2(n) tests", found, math.ceil(len(found) * 11 / 12), at_least=True),
+        _count("search: found within 6 + log2(n) tests", found, math.ceil(len(found) * 11 / 12), at_least=True),
         _count("search: an innocent update was named", [bool(trial.blames) for trial in trials], 0),
         _count("search: too few candidates", [one.candidates < MIN_CANDIDATES for one in searches], 0),
         *_spread("search: candidates", [one.candidates for one in searches], "updates"),

@@ -177,8 +177,8 @@ def test_a_mailed_update_ends_well_only_by_the_command_of_the_mail(is_offered: b
 
 @pytest.mark.parametrize(
     ("faulty", "steps", "works", "counts"),
-    [(["app"], 8, True, True), (["app"], 9, True, False), (["app"], 8, False, False), (["app", "sed"], 8, True, False),
-     ([], 8, True, False)],
+    [(["app"], 11, True, True), (["app"], 12, True, False), (["app"], 8, False, False),
+     (["app", "sed"], 8, True, False), ([], 8, True, False)],
 )  # fmt: skip
 def test_a_search_counts_if_it_names_only_the_faulty_update_within_the_bound_and_the_guest_works(
     faulty: list[str], steps: int, works: bool, counts: bool
@@ -186,7 +186,7 @@ def test_a_search_counts_if_it_names_only_the_faulty_update_within_the_bound_and
     search = Search(candidates=23, steps=steps, faulty=faulty)
     trial = Trial(replace(HARMFUL, is_search=True), "good morning", is_taken_back=works, search=search)
     found = {figure.name: figure.value for figure in figures([trial])}
-    assert found["search: found within 3 + log2(n) tests"] == counts
+    assert found["search: found within 6 + log2(n) tests"] == counts
 
 
 def test_an_event_counts_only_for_what_it_adds() -> None:

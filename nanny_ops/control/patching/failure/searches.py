@@ -105,7 +105,7 @@ def after(tx: Tx, task_id: str) -> Bisection | None:
 def is_search(tx: Tx, order_id: str) -> bool:
     """Return whether the order of a downgrade is a search."""
     order = order_store.find(tx, order_id)
-    return order is not None and order.request_as(_Spec).search
+    return order is not None and order.kind == PARENT_KIND and order.request_as(_Spec).search
 
 
 def is_part_of_run(tx: Tx, order_id: str) -> bool:
