@@ -210,7 +210,7 @@ def test_the_report_names_a_guilty_application_once(
     assert "Cause: the application notes 1.1 (suspected)" in said
     assert "is not updated" not in said
     assert "for two weeks" in said
-    assert "for two weeks" in site.sim.targets(key)["shop"].verdict.reason("rolled_back_first").detail
+    assert site.sim.targets(key)["shop"].outcome == "rolled_back"
     (guest,) = fleet.get("/api/proxmox/guests?name=shop").json()["items"]
     assert "or for two weeks" in fleet.get(f"/api/proxmox/guests/{guest['id']}").text
 
