@@ -20,17 +20,16 @@ def added_to(tx: Tx, orders: TargetOrders, facts: Facts) -> Facts:
     """Return the facts for a verdict, in which a repaired patch tells the state after its repair."""
     if not (orders.undo or orders.bisection) or (order := order_store.find(tx, orders.patch)) is None:
         return facts
-    patch = patch_verdict.facts_of(tx, order)
-    facts = replace(facts, patch=replace(patch, report=report_of(tx, orders)))
+    patch = replace(patch_verdict.facts_of(tx, order), report=report_of(tx, orders))
     if not _has_worked(tx, orders) or (task := order_store.find(tx, orders.undo)) is None:
-        return facts
+        return replace(facts, patch=patch)
     if patch.outcome == Outcome.UNHEALTHY:  # its guest had moved before the job could repair it
         patch = replace(patch, status=Status.COMPLETED, outcome=Outcome.OK, reason="")
     undo = patch_verdict.facts_of(tx, task)
     if undo.report.watch is not None and not undo.report.watch.lost:  # only the clients have seen the failure
         watch = replace(undo.report.watch, lost=_report(tx, orders.undone_check).losses())
         undo = replace(undo, report=replace(undo.report, watch=watch))
-    return replace(facts, patch=replace(patch, report=report_of(tx, orders)), undo=undo)
+    return replace(facts, patch=patch, undo=undo)
 
 
 def report_of(tx: Tx, orders: TargetOrders) -> PatchReport:
