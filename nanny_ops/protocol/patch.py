@@ -308,7 +308,7 @@ class PatchOperation(PatchOptions):
     is_suspect_outdated: bool = False
     #: Further details of the run; null in lists and if there are none.
     report: PatchReport | None = None
-    #: The result for people. In a rollout it also covers the reboot, the rollback and the test installations. Null in
+    #: The result for people. In a rollout it also covers the reboot, the rollback and the repeated patches. Null in
     #: lists, and before the task ends.
     record: ResultRecord | None = None
 

@@ -19,9 +19,13 @@ def hindered(guest: str, hindrance: Hindrance) -> Scenario:
     return Scenario(guests=guests, offered=(LIBRARY, RUNTIME, TOOL), hindrances={guest: hindrance})
 
 
-@pytest.mark.parametrize("seed", [1])
+@pytest.mark.parametrize("seed", [1, 7])  # in 7, a guest with a dead repository is repaired, and needs its bisection
 def test_the_hindered_night_of_a_seed_keeps_all_promises(seed: int) -> None:
     assert played(draw_hindered(seed)).broken == []
+
+
+def test_a_dead_repository_is_reported_once_also_if_a_check_precedes_the_patch() -> None:
+    assert played(draw_hindered(6), next_night=True).broken == []
 
 
 @pytest.mark.parametrize(

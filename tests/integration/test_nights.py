@@ -68,7 +68,7 @@ def change_row(monkeypatch: pytest.MonkeyPatch, end: StepEnd, follows: Next) -> 
 
 
 @pytest.mark.parametrize(
-    "seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 8, 10, 17, 30, 52))]
+    "seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 8, 10, 17, 30, 52, 72, 119))]
 )
 def test_the_night_of_a_seed_keeps_both_promises(seed: int) -> None:
     assert played(draw(seed), next_night=True).broken == []
@@ -114,6 +114,14 @@ def test_a_guest_that_is_restarted_under_its_script_is_checked_and_patched_again
     restart = Fault(Trouble.MIGRATION, "wiki", 5, is_aimed=True)
     night = played(Scenario(guests=PLAIN, faults=(restart,)))
     assert any("[interrupted]" in line for line in night.story)
+    assert night.broken == []
+
+
+def test_a_guest_that_is_stopped_under_its_script_and_cannot_start_again_is_rolled_back() -> None:
+    stop = Fault(Trouble.DOWN, "wiki", 28, is_aimed=True, seconds=50)
+    night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.DOES_NOT_START}, faults=(stop,)))
+    assert any("[interrupted]" in line for line in night.story)
+    assert any("Guest 101 ran before its patch, and Proxmox VE cannot start it" in line for line in night.story)
     assert night.broken == []
 
 

@@ -126,6 +126,11 @@ def health_of(tx: Tx, check: StoredOrder) -> health.Health:
     return health.compare(report.probes, health.excused_by(patch), changes, report.watch)
 
 
+def was_seen(tx: Tx, check: StoredOrder) -> bool:
+    """Return whether a check has compared the services of its target, whatever has become of it afterwards."""
+    return restored(patch_store.report_of(tx, check.id) or {}).watch is not None
+
+
 def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
     """Return a clause on a test that cannot have a result, however long a search waits; empty for any other test."""
     if HEALTH in wanted:

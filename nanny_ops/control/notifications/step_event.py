@@ -113,8 +113,9 @@ def _is_incomplete(tx: Tx, rollout: StoredOrder, order: StoredOrder) -> bool:
     if order.outcome in GOOD or not request_of(rollout).continues:
         return False
     patch = patch_verdict.facts_of(tx, order)
-    if order.outcome == Outcome.QUARANTINED and not patch.applies and not order.request_as(PatchSpec).dry_run_probes:
-        return request_of(rollout).policy.mode == "apply"  # the patch after this check names the same damage
+    is_update_check = order.kind == "patch" and not patch.applies and not order.request_as(PatchSpec).dry_run_probes
+    if is_update_check and order.outcome in {Outcome.QUARANTINED, Outcome.PARTIAL}:
+        return request_of(rollout).policy.mode == "apply"  # the patch after it names the same damage or repository
     # A repaired guest may yet succeed, so the end of its rollout would not tell of the version that is held.
     return patch.end is not StepEnd.INSTALLATION_REPAIRED and incomplete.is_incomplete(patch)
 

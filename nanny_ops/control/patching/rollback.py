@@ -299,7 +299,7 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
     if row and (earlier := _of_earlier_try(tx, row)):
         warnings.append(
-            "This undoes only part of a run: the updates of earlier test installations stay. 'nanny-ops snapshot "
+            "This undoes only part of a run: the updates of its earlier patches stay. 'nanny-ops snapshot "
             f"rollback {earlier}' undoes those updates too."
         )
     if changes := guest.body.get("pending_changes"):

@@ -58,7 +58,7 @@ async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -
     found = await visit.control.database.read(
         lambda tx: {item.id: _result(tx, visit, item.id) for item in listed.items}
     )
-    # For programs, a run with test installations or with unfinished work is a warning even if it leaves nothing to do.
+    # For programs, a run with repeated patches or with unfinished work is a warning even if it leaves nothing to do.
     is_notable = any(section.heading in {ATTENTION, ROLLED_BACK} for section in report.in_brief())
     tone = "ok" if report.severity == "warning" and not is_notable else TONE_OF[report.severity]
     return visit.render("report.html", listed=listed, results=found, report=report, sections=sections, tone=tone)

@@ -147,7 +147,7 @@ def build(
 
 
 def _severity(subject: Subject, parts: _Parts) -> Severity:
-    """Return the severity that programs read. A run with test installations is always at least a warning."""
+    """Return the severity that programs read. A run with repeated patches is always at least a warning."""
     tones = {item.tone for item in _attention(parts)}
     if "bad" in tones:
         return "failure"

@@ -1,4 +1,4 @@
-"""The record of a rollout's target, which also covers its reboot, its rollback and its test installations."""
+"""The record of a rollout's target, which also covers its reboot, its rollback and its repeated patches."""
 
 from dataclasses import replace
 from datetime import datetime

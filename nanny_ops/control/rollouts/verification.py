@@ -18,6 +18,7 @@ from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
@@ -84,6 +85,12 @@ def was_unseen(run: Run, target: Target) -> bool:
     """Return whether the guest left its node's sight during its patch, so that the job could not finish with it."""
     unfinished = {StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED}
     return report_of(run, target.orders.patch).end in unfinished
+
+
+def is_down(run: Run, orders: TargetOrders) -> bool:
+    """Return whether a guest was found broken because it has not come up after its patch."""
+    found = orders.failed_check
+    return bool(found) and (found == orders.reboot or report_of(run, found).end == StepEnd.DID_NOT_START)
 
 
 def is_late(run: Run, target: Target) -> bool:

@@ -315,7 +315,8 @@ class RebootRun:
             if error.details.get("was_shut_down"):  # and its state is unknown, or somebody else has started it
                 self.journal.note(reboot_problem=plain(error.message[:500]), left_stopped=True)
                 return
-            if error.details.get("lock"):  # a backup began just after the check, and the shutdown was refused
+            # A backup or a migration began just after the check, and the shutdown was refused.
+            if error.details.get("lock") or isinstance(error, GuestStopped):
                 pending_start.remove(self._starts, guest.vmid)
                 raise
             self.journal.note(reboot_problem=f"{plain(error.message[:500])} {STILL_RUNNING}")

@@ -49,6 +49,8 @@ def without_change(context: JobContext, run_result: RunResult) -> StepEnd | None
         return StepEnd.APPLIANCE
     if context.journal.facts.script_begun and not context.job.dry_run:
         return said_by_script(run_result)
+    if run_result.end is StepEnd.DID_NOT_START:  # a check has found what an earlier patch has done
+        return run_result.end
     for end in (run_result.end, step_end.named(context.journal.facts.end), said_by_script(run_result)):
         if end is not None and step_end.changed_nothing(end):
             return end
@@ -167,7 +169,7 @@ def of_rollback(context: JobContext, *, has_succeeded: bool) -> StepEnd:
 
 def of_downgrade(run_result: RunResult) -> StepEnd:
     """Return the end of a patch whose guest has passed its check after a downgrade."""
-    if run_result.outcome in GOOD:
+    if run_result.outcome in {*GOOD, Outcome.PARTIAL}:  # a repository that is down does not make the repair doubtful
         return StepEnd.DOWNGRADED
     has_stopped = run_result.done is not None and bool(note.read(run_result.done.stdout).failed)
     return StepEnd.INSTALLATION_REPAIRED if has_stopped else StepEnd.FAILED

@@ -8,7 +8,7 @@ from nanny_ops.machine.procedure import start_check, storage_room
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
-from nanny_ops.machine.proxmox import ha, pending, power, quorum
+from nanny_ops.machine.proxmox import ha, pending, power, quorum, start_history
 from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.machine.targets import agent_restriction
@@ -20,6 +20,8 @@ from nanny_ops.protocol.pve.volume import bind_keys
 
 #: Seconds to wait for a busy guest.
 BUSY = 300.0
+#: Seconds for which a failed start speaks against the patch before it.
+RECENT_STARTS = 2 * 3600
 
 
 def check(context: JobContext) -> str:
@@ -48,6 +50,8 @@ def _guest(context: JobContext, pve: PveGuest) -> str:
             _await_ha(context, pve)
         state = _note_state(context, pve)  # a backup in the mode 'stop' has started the guest again by now
     if state == "stopped" and not context.plan.start_stopped:
+        if context.plan.verifies and context.job.dry_run:
+            _check_last_start(context, pve)
         raise StepFailed(
             Outcome.TARGET_STOPPED,
             f"Guest {pve.vmid} is stopped. Start the guest, or use --start-stopped (start_stopped).",
@@ -62,6 +66,14 @@ def _guest(context: JobContext, pve: PveGuest) -> str:
         if changes := pending.read(pve.api, pve.find()):
             context.remember(pending_changes=changes)
     return f"The guest is {state} on node {pve.node}."
+
+
+def _check_last_start(context: JobContext, pve: PveGuest) -> None:
+    """Raise StepFailed if a guest that ran during its patch is only stopped because its next start has failed."""
+    history = start_history.read(pve.api, pve.find(), int(context.now().timestamp() - RECENT_STARTS))
+    if history.failure and not history.blames_node and not history.was_stopped_again:
+        reason = f"Guest {pve.vmid} ran before its patch, and Proxmox VE cannot start it: {history.failure}."
+        raise StepFailed(Outcome.TARGET_STOPPED, reason, says_unchanged=True, end=StepEnd.DID_NOT_START)
 
 
 def check_guest_agent(context: JobContext, pve: PveGuest) -> None:

@@ -237,7 +237,7 @@ def _unless_before(check: OrderFacts | None, undo: OrderFacts) -> OrderFacts | N
 def _repair(facts: Facts, patch: OrderFacts, *, is_rolled_back: bool) -> Repair | None:
     """Return the remedies of the last task that has considered any."""
     order = next((one for one in (facts.undo, patch) if one and (one.report.remedies or one.has_repaired)), None)
-    if is_rolled_back and facts.undo is None and facts.reboot is not None and step_end.is_broken(facts.reboot.end):
+    if is_rolled_back and facts.undo is None and _failed_start(facts):
         return Repair(remedies=Remedies(last=Remedy.ROLL_BACK.value, reason=Reason.NOT_RUNNING.value))
     if order is None:
         return None
@@ -567,9 +567,7 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     """Return what broke by the last look that has found anything; None if no look has."""
     reports = [order.report for order in (facts.probe, patch) if order is not None]
     what = next(filter(None, map(_what_broke, reports)), "")
-    if facts.reboot is not None and step_end.is_broken(facts.reboot.end) and facts.probe is None:
-        what = f"The system did not come back after the reboot. {facts.reboot.reason}".strip()
-    if not what:
+    if not (what := _failed_start(facts) or what):
         return None
     evidence = next((item for report in reports for item in report.evidence if item.line), None)
     found = Breakage(what=what[:MAX_DETAIL])
@@ -584,6 +582,15 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     first, *others = suspects
     alike = [other.name for other in others if other.why == first.why][:MAX_NAMES]
     return replace(found, package=first.name, version=first.version, why=first.why, alike=alike)
+
+
+def _failed_start(facts: Facts) -> str:
+    """Return sentences on a target that was last seen unable to start after its patch; empty for any other."""
+    if facts.probe is not None:
+        return facts.probe.reason if facts.probe.end is StepEnd.DID_NOT_START else ""
+    if facts.reboot is not None and step_end.is_broken(facts.reboot.end):
+        return f"The system did not come back after the reboot. {facts.reboot.reason}".strip()
+    return ""
 
 
 def _what_broke(report: PatchReport) -> str:

@@ -68,7 +68,7 @@ class StepEnd(StrEnum):
     BROKEN_AND_MOVED = "broken_and_moved"
     #: The guest has passed its own check, but a guest that uses it fails since, even after a restart.
     BROKE_CLIENTS = "broke_clients"
-    #: The guest ran before its reboot, and Proxmox VE cannot start it.
+    #: The guest ran before its reboot or its patch, and Proxmox VE cannot start it.
     DID_NOT_START = "did_not_start"
     #: The virtual machine was started, and neither its guest agent nor its network shows that it has booted.
     DID_NOT_BOOT = "did_not_boot"

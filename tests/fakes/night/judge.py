@@ -295,6 +295,8 @@ class Morning:
         if (hindered := self._hindered(guest)) and not self._excuse(guest):
             report = mailbox.report_of(self._tonight)
             is_told = all(mailbox.tells_lack(report, guest, name) for name in hindered)
+            if report and (guest.damaged_at or 0) > self.before.at:  # its failed patch is the news of this night
+                is_told = is_told or bool(mailbox.needs_attention(report, guest))
             yield Verdict.HINDERED if is_told else Verdict.LACK_UNTOLD, ", ".join(hindered)
 
     def _has_rejected(self, guest: Inside) -> bool:
@@ -416,7 +418,9 @@ class Morning:
 
     def _has_used_window(self) -> bool:
         """Return whether services were still restarted when the window had no time for another try."""
-        closes_at = self.before.at + EVENING + self.cluster.scenario.window_seconds
+        scenario = self.cluster.scenario
+        skipped = max([0, *(fault.jump for fault in scenario.faults)])  # a clock that jumps ahead ends the window
+        closes_at = self.before.at + EVENING + scenario.window_seconds - skipped
         return any(guest.service_started_at > closes_at - LAST_START for guest in self.cluster.everyone)
 
     def _has_lost_resolver(self) -> bool:

@@ -26,7 +26,7 @@ def of(run: Run, target: Target, *, can_downgrade: bool = True) -> Remedy:
     facts = Facts(
         is_allowed=policy.rollback == "auto" and is_recent and not target_key.parse(target.target).is_host,
         was_rolled_back=was_rolled_back(target),
-        is_running=not target.orders.reboot or target.orders.failed_check != target.orders.reboot,
+        is_running=not verification.is_down(run, target.orders),
         suspects=sum(len(update.packages) for update in undo.downgraded),
         others=max(updates - sum(len(update.packages) for update in undo.downgraded), 0)
         if policy.saves_packages

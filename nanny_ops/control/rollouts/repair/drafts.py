@@ -38,7 +38,7 @@ def next_remedy(run: Run, target: Target, machine: Candidate) -> StoredOrder:
         run.order.created_by,
         run.now,
         patch_id=orders.patch,
-        start=orders.failed_check == orders.reboot,
+        start=verification.is_down(run, orders),
     )
 
 

@@ -59,7 +59,7 @@ def _suspected(ranking: Ranking, reversible: set[str]) -> set[str]:
 
 def _reversible(run: Run, orders: TargetOrders) -> set[str]:
     """Return the updates that the node could have downgraded; none for a guest that did not boot, as it may again."""
-    if orders.reboot and orders.failed_check == orders.reboot:
+    if verification.is_down(run, orders):
         return set()
     remedies = verification.report_of(run, orders.undo or orders.patch).remedies
     return set(remedies.reversible) if remedies else set()
