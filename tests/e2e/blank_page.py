@@ -81,6 +81,7 @@ def open_site(tmp_path: Path) -> Iterator[Site]:
         lab = Lab(LabPlan(nodes=1, guests=2, real=0), folder, whole=False)
         with serve_mail() as mailbox, control_plane(folder, 0, {}) as stage, cluster(stage, lab):
             root = lab.guest(WEB).rootfs
+            lab.power.simulated(WEB).name_release()
             demo_guests.run_in(lab, WEB, f"printf '{CONTENT}' >{INBOX}; simulated-server start {GUILTY} 8080 {INBOX}")
             (root / "var/lib/simulated/postinst").write_text(POSTINST)
             stage.post("/api/notifications", {"name": "me", "url": mailbox.url, "rules": ["digest", "failures"]})

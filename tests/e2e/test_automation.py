@@ -101,9 +101,10 @@ def test_the_installed_night_undoes_a_blank_page_and_fails_if_a_security_fix_is_
     commands = re.findall(r"(?m)^\$ (.*)", PAGE.partition("## A playbook")[2])
     preview, night = (f". ~/.nanny-env && LC_ALL=C.UTF-8 {PROGRAMS}/{command}" for command in commands)
     site.offer("1.2-1")
+    scans = site.stage.items("/api/rollouts")
     code, printed = site.run(preview)
     assert code == 0, printed
-    assert site.stage.items("/api/rollouts") == []
+    assert len(site.stage.items("/api/rollouts")) == len(scans)
 
     code, printed = site.run(night)
     assert code == 0, printed

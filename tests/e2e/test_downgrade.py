@@ -130,7 +130,7 @@ def test_an_update_goes_back_though_the_agent_is_killed_and_is_held_until_a_newe
     assert versions(guest) == [ping, old, old]
     assert guest.sh("read_notes") == "monday"
 
-    succeed(site, f"patch {vmid} --yes")
+    assert "security updates were skipped" in succeed(site, f"patch {vmid} --yes", exit_code=9)
     assert versions(guest) == [ping, old, old]
 
     guest.sh("write_note tuesday; raise nginx; publish")
@@ -201,10 +201,10 @@ def test_two_weeks_beside_unattended_upgrades(site: Site) -> None:
         holds = json.loads(succeed(site, "hold list --json --suspects"))
         return [(hold["version"], hold["pinned"]) for hold in holds]
 
-    # The first week. The indexes in the snapshot know neither update, and no patch follows the rollback.
+    # The first week. The repository still has a revision between the installed one and the harmful one.
     guest.sh(f"{SHOP}rm $REPOSITORY/libtill-perl.deb")
     guest.sh(RELEASE, "3", "die;")
-    assert "rolled back" in succeed(site, f"patch {vmid} --yes", exit_code=14)
+    assert "repaired by a downgrade" in succeed(site, f"patch {vmid} --yes", exit_code=9)
     assert after_own_updates() == "1.0-1", "neither the harmful revision nor the one between"
     assert "1 update pending" in succeed(site, f"patch {vmid} --dry-run")
     assert pinned_holds() == [("1.0-3", True)]
@@ -215,7 +215,7 @@ def test_two_weeks_beside_unattended_upgrades(site: Site) -> None:
     assert "only nanny-ops" in succeed(site, "hold list")
 
     # The second week: a patch with nothing to install brings the pin back, and then the correction appears.
-    succeed(site, f"patch {vmid} --yes")
+    succeed(site, f"patch {vmid} --yes", exit_code=9)
     assert after_own_updates() == "1.0-1"
     guest.sh(RELEASE, "4", "1;")
     assert after_own_updates() == "1.0-4"
@@ -250,14 +250,14 @@ def test_unattended_upgrades_obeys_a_hold_also_for_a_later_version(site: Site) -
         assert admin.post("/api/package-exceptions", json=hold).status_code == 201
     await_tasks()
     assert after_own_updates() == ["1.0-2", "1.0-1"]
-    assert "apt too" in succeed(site, "hold list")
+    assert "the system too" in succeed(site, "hold list")
 
     guest.sh(RELEASE, "3", "1;")
     assert after_own_updates() == ["1.0-2", "1.0-1"], "a version that is published after the pin"
     succeed(site, f"patch {vmid} --yes")
     guest.sh("apt-get -y dist-upgrade")
     assert after_own_updates() == ["1.0-2", "1.0-1"]
-    assert "apt too" in succeed(site, "hold list")
+    assert "the system too" in succeed(site, "hold list")
 
     await_tasks()
     succeed(site, "hold remove sho*")

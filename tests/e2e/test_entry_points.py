@@ -44,7 +44,6 @@ def site(tmp_path) -> Iterator[Site]:
     with open_site(tmp_path) as made:
         made.lab.power.simulated(DB).write_packages([])
         made.lab.power.simulated(WEB).write_packages([Package(GUILTY, "1.0-1", VERSION, security=True)])
-        made.lab.power.simulated(WEB).name_release()
         yield made
 
 
@@ -144,7 +143,7 @@ def python_client(site: Site) -> None:
 
 @way("module order")
 def order_module(site: Site) -> None:
-    assert play(site, {"nanny.ops.order": {"guest": NAME}})[0] == 2
+    assert play(site, {"nanny.ops.order": {"guest": NAME}})[0] == 0  # the task itself has repaired the guest
 
 
 @way("module rollout")

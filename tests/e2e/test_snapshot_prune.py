@@ -241,5 +241,5 @@ def test_a_guest_is_rolled_back_by_command_and_in_the_console(site: Site, open_c
     page.get_by_label(f"Roll back to {older}").click()
     check_page(page, "rollback")
     page.get_by_role("button", name="Roll back and discard later changes").click()
-    page.get_by_text(f"was rolled back to {older}. The guest is running.").wait_for()
+    page.get_by_text(f"was rolled back to {older}. Its previous state is kept").wait_for()
     assert (guest.conf["cores"], lab.power.read(guest).running) == (cores, True)

@@ -14,7 +14,7 @@ def test_the_command_of_the_mail_brings_the_application_back_with_the_data_of_th
     seen = play_apart("tests.integration.applications.failing_by_day", docker_image)
     assert (seen["saved"], seen["saved_after_prune"]) == ("1", "0")
     assert seen["after_downgrade"] == "1\nmonday"
-    assert "(confirmed by 3 tests)\n  Downgraded: image:" in seen["result"]
+    assert "(confirmed by 4 tests)\n  Downgraded: image:" in seen["result"]
     assert seen["repeat"] == "nothing_to_do"
     assert seen["after_next_patch"] == "1\nmonday"
     assert seen["after_correction"] == "3\nmonday"
