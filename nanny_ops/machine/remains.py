@@ -25,6 +25,7 @@ STATE_DIRS = ("/var/lib/nanny-agent-helper/", "/var/lib/nannyagent/")
 SHARED_FOLDER = "priv/nanny-ops-recent-updates"
 KEPT_STATES = "kept-states"
 PIN_FILE = "/etc/apt/preferences.d/00-nanny-ops-downgrades"
+PIN_RECORD = "/var/lib/nanny-ops-pins"
 PING_FILE = "/etc/sysctl.d/60-nanny-ops-ping.conf"
 APT_CACHE = "/var/tmp/nanny-apt-cache"  # noqa: S108  only named here
 CACHES = ("/var/cache/nanny-saved-packages", APT_CACHE, "/var/cache/nanny-ops-release", "/var/lib/nanny-ops-updater")
@@ -52,7 +53,7 @@ echo {_END}
 SNAPSHOTS = "Snapshots, which no longer expire:"
 STREAMS = "Kept states of guests on ZFS, which no longer expire:"
 BACKUPS = "Protected backups, which no retention removes:"
-PINS = "apt pins, which still block harmful versions and all updates of held packages:"
+PINS = "Pins, which still block harmful versions and all updates of held packages:"
 FILES = "Caches and saved packages:"
 IMAGES = "Docker images that were saved for a downgrade:"
 SETTINGS = "Settings from a release upgrade; without them, only root can use ping:"
@@ -113,7 +114,7 @@ def describe(node: str, pmxcfs: Path | None, state_dirs: Iterable[Path], removed
         for found in pool.map(lambda target: list(_inside(target, pins.get(target.name, ""), removed)), targets):
             items += found
     for name in sorted(pins.keys() - {target.name for target in targets}):
-        advice = f"If it still exists, delete {PIN_FILE} in it."
+        advice = f"If it still exists, delete {PIN_FILE} in it; without apt, run 'sh {PIN_RECORD}'."
         items.append((PINS, f"# Guest {name} was last seen here with {pins[name]}. {advice}"))
     if not items:
         return ""
@@ -215,13 +216,14 @@ def _inside(target: Target, pins: str, removed: Sequence[str]) -> Iterator[Item]
     caches = [path for path in CACHES if target.program or path not in removed]
     place = f"Guest {target.name}" if target.program else "The host"
     try:
-        found = _probe(target, [*caches, PIN_FILE, PING_FILE])
+        found = _probe(target, [*caches, PIN_FILE, PIN_RECORD, PING_FILE])
     except UnreadableError as error:
         yield UNKNOWN, f"{place} cannot be read ({error}). When it runs, this command removes any caches:"
         yield UNKNOWN, f"  {target.command('rm', '-rf', *caches)}"
         found = [PIN_FILE] if pins else []
-    if PIN_FILE in found:
-        yield PINS, target.command("rm", "-f", PIN_FILE) + (f"  # {pins}" if pins else "")
+    for removal in (("rm", "-f", PIN_FILE), ("sh", PIN_RECORD)):
+        if removal[-1] in found:
+            yield PINS, target.command(*removal) + (f"  # {pins}" if pins else "")
     if present := [path for path in caches if path in found]:
         yield FILES, target.command("rm", "-rf", *present)
     if images := list(filter(_IMAGE.fullmatch, found)):

@@ -5,6 +5,7 @@
 #          [--lock-timeout=SECONDS] [--repair] [--verbose]
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
+#          [--save-packages[=KIB]] [--save-seconds=N] [--downgrade=NAME=FROM=TO=SHA256,...] [--downgrade-step=NAME,...]
 #
 # --security-only is refused: Alpine's indexes do not mark security updates. --conffiles=hold-back is refused: apk does
 # not report in advance which new files (*.apk-new) it would save next to modified ones. --dist-upgrade is "upgrade
@@ -36,21 +37,29 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
+. "${0%/*}/saved.sh"
+. "${0%/*}/save.sh"
+. "${0%/*}/downgrade.sh"
+. "${0%/*}/pins.sh"
+. "${0%/*}/recorded_pins.sh"
+. "${0%/*}/originals.sh"
+. "${0%/*}/apk_pins.sh"
+. "${0%/*}/apk_downgrade.sh"
 options "$@"
+check_downgrade_option
 if $autoremove; then echo "--autoremove has no effect: apk always removes packages that are not needed any more."; fi
 if $security_only; then fail 2 "--security-only: Alpine's indexes do not mark security updates."; fi
 if [ "$conffiles" != keep ]; then fail 2 "--conffiles=hold-back: apk does not report conflicting configuration files in advance."; fi
 begin alpine postmarketos
 kernels=replaced
-records=$root/lib/apk/db
-if [ ! -e "$records/installed" ] && [ -e "$root/usr/lib/apk/db/installed" ]; then records=$root/usr/lib/apk/db; fi
 lock_files=$records/lock
 
 apk_() {
     if $dry_run || $fetched; then set -- --cache-dir "$work/cache" "$@"; fi
     if [ -e "$work/repositories" ]; then set -- --repositories-file "$work/repositories" "$@"; fi
+    if [ -d "$work/root" ]; then set -- --root "$work/root" "$@"; fi
     # shellcheck disable=SC2086 # words without blanks
-    unlocked apk --no-progress $quiet $missing "$@"
+    unlocked $time_limit apk --no-progress $quiet $missing "$@"
 }
 knows() { # option; older versions have fewer
     apk "$1" --version >/dev/null 2>&1 </dev/null
@@ -62,29 +71,93 @@ if knows --no-interactive; then quiet=--no-interactive; fi # an older one never 
 
 # apk marks a package whose files (f), script (s) or extended attributes (x) failed to install. Other letters are
 # harmless: S is the kind of a checksum.
-half_done() {
-    awk -F : '$1 == "P" { name = $2 } $1 == "f" && $2 ~ /[fsx]/ { print name }' "$records/installed" 2>/dev/null | sort -u |
-        tr '\n' ' ' | sed 's/ $//; s/^./half-installed packages: &/'
+unfinished_packages() {
+    marked_packages '[fsx]'
 }
-broken=$(half_done)
+torn_packages() {
+    marked_packages '[fx]'
+}
+marked_packages() { # letters
+    awk -F : -v letters="$1" '$1 == "P" { name = $2 } $1 == "f" && $2 ~ letters { print name }' "$records/installed" 2>/dev/null | sort -u
+}
+half_done() {
+    unfinished_packages | tr '\n' ' ' | sed 's/ $//; s/^./half-installed packages: &/'
+}
 fix_broken() { # if only a script fails again, its files are installed and it blocks no other upgrade
     apk --no-progress fix && return
-    ! awk -F : '$1 == "f" && $2 ~ /[fx]/ { print }' "$records/installed" | grep -q .
+    [ -z "$(torn_packages)" ]
 }
-if [ -n "$broken" ]; then
+check_interrupted() {
+    broken=$(half_done)
+    [ -n "$broken" ] || return 0
     cut_short "$broken" fix_broken
     failed_scripts "$work/repair" >"$work/scripts"
     if [ -s "$work/scripts" ]; then note interrupted what "$(half_done)" repaired: false; fi
-fi
+}
 
 # --- available updates -------------------------------------------------------------------------------------------------
 
 installed() {
-    awk -F : '$1 == "P" { name = $2 } $1 == "V" { print name "\t" substr($0, 3) }' "$records/installed" | sort
+    awk -F : -v own="$pin_package" '$1 == "P" { name = $2 } $1 == "V" && name != own { print name "\t" substr($0, 3) }' "$records/installed" | sort
 }
+list_updates() { # every package older than its available version: "name-1.0-r0   < 1.1-r0"
+    if $is_cached; then apk_ --no-network version -l '<'; else apk_ version -l '<'; fi
+    awk -v OFS='\t' '$2 == "<" { name = $1; sub(/-[0-9][^-]*(-r[0-9]+)?$/, "", name)
+        print name, substr($1, length(name) + 2), $3 }' "$said" | sort -u >"$work/available"
+}
+read_plan() { # of a simulation
+    # "( 1/12) Upgrading name (1.0-r0 -> 1.1-r0)"; apk 3 pads the counter. A name may carry the repository it is pinned to.
+    sed -n 's/^( *[0-9]*\/[0-9]*) \([A-Z][a-z]*\) \([^ @]*\)\(@[^ ]*\)\{0,1\} (\(.*\))$/\1 \2 \4 \3/p' "$said" | awk -v OFS='\t' '
+        $1 == "Purging" || $1 == "Removing" { print $2, $3, ""; next }
+        $1 == "Installing" { print $2, "", $3, $4; next }
+        $1 != "Reinstalling" && $4 == "->" { print $2, $3, $5, $6 }' | grep -v "^$pin_package$tab" | sort -u
+}
+why_left() { # name
+    if is_excluded "$1"; then echo excluded; return; fi
+    if grep -q -x -F -e "$1" "$work/locked"; then echo held; return; fi
+    if cut -f 1 "$work/unfetched" | grep -q -x -F -e "$1"; then echo not_fetched; return; fi
+    echo kept_back
+}
+
+# A repository keeps only its newest version, so one that none offers any more has the origin of the next newer one.
+list_inventory() {
+    # shellcheck disable=SC2046 # names hold no blanks
+    apk_ policy $(installed | cut -f 1) >/dev/null
+    awk -v OFS='\t' -v own="$pin_package" 'FILENAME == ARGV[1] {
+            if (/ policy:$/) { name = $1; has = 0 }
+            else if ($1 ~ /lib\/apk\/db\/installed/) has = 1
+            else if (/^    / && has && !(name in origin) && $1 !~ /^\/var\/tmp\/nanny-|^etc\/apk\/cache/) {
+                where = $NF; sub(/:\/\/[^\/]*@/, "://", where)
+                origin[name] = where ~ /\/(v[0-9.]+|latest-stable)\/(main|community)\/?$/ ? "Alpine" : where ~ /\/edge\/[a-z]+\/?$/ ? "Alpine edge" : where
+            }
+            next
+        }
+        function flush() { if (field["P"] != own) print field["P"], field["V"], field["A"], field["o"], "", "", origin[field["P"]]; split("", field) }
+        /^[PVAo]:/ { field[substr($0, 1, 1)] = substr($0, 3) } $0 == "" { flush() } END { flush() }' "$said" "$records/installed"
+}
+package_files() {
+    awk '/^P:/ { name = substr($0, 3) } /^F:/ { folder = substr($0, 3) } /^R:/ { print name "\t/" folder "/" substr($0, 3) }' "$records/installed" ||
+        mark_code_unread
+}
+install_times() {
+    # apk records only the time of its last change.
+    sed -n "s/^P:\(.*\)/\1$tab$(stat -c %Y "$records/installed")/p" "$records/installed"
+}
+
+after() {
+    kernel_alone
+}
+
 installed >"$work/now"
 [ -s "$work/now" ] || fail 100 "$records/installed cannot be read."
 exclude_for_node
+$dry_run || restore_world
+# Packages that the administrator has pinned: names with a version constraint in the world file.
+sed -n 's/^\([^!.@=<>~][^@=<>~]*\)\(@[^=<>~]*\)\{0,1\}[=<>~].*/\1/p' "$root/etc/apk/world" 2>/dev/null | tee "$work/held" >"$work/locked"
+lift_pins
+[ -z "$downgrades" ] || run_downgrade
+check_interrupted
+tidy_saved
 
 none_answers() { # whether all repositories are unreachable
     known=$(cat "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list 2>/dev/null |
@@ -96,7 +169,7 @@ if [ -f "$root/etc/apk/repositories" ] &&
     ! cat "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list 2>/dev/null | grep -q -v -E '^[[:space:]]*(#|$|/media/)'; then
     caution repository_missing Alpine '' "No repository of Alpine is enabled in /etc/apk/repositories, so it gets no updates. Run 'setup-apkrepos'."
 fi
-apk_ update
+apk_ --update-cache update # without the option, apk 2.14.10 keeps an index for four hours
 code=$?
 cp "$said" "$work/descriptions"
 # "WARNING: updating and opening ADDRESS: why"; with apk 2, OpenSSL's certificate error comes before it.
@@ -193,13 +266,7 @@ keep_release() {
 }
 keep_release
 
-# Every package older than its available version: "name-1.0-r0   < 1.1-r0".
-apk_ version -l '<'
-awk -v OFS='\t' '$2 == "<" { name = $1; sub(/-[0-9][^-]*(-r[0-9]+)?$/, "", name)
-    print name, substr($1, length(name) + 2), $3 }' "$said" | sort -u >"$work/available"
-
-# Packages that the administrator has pinned: names with a version constraint in the world file.
-sed -n 's/^\([^!@=<>~]*\)\(@[^=<>~]*\)\{0,1\}[=<>~].*/\1/p' "$root/etc/apk/world" >"$work/locked" 2>/dev/null
+list_updates
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
@@ -209,11 +276,7 @@ plan() { # words
         cat "$said" "$said.errors" >&2
         fail 100 "apk cannot plan this upgrade$(describe_cause "$said.errors" "$said")."
     }
-    # "( 1/12) Upgrading name (1.0-r0 -> 1.1-r0)"; apk 3 pads the counter. A name may carry the repository it is pinned to.
-    sed -n 's/^( *[0-9]*\/[0-9]*) \([A-Z][a-z]*\) \([^ @]*\)\(@[^ ]*\)\{0,1\} (\(.*\))$/\1 \2 \4 \3/p' "$said" | awk -v OFS='\t' '
-        $1 == "Purging" || $1 == "Removing" { print $2, $3, ""; next }
-        $1 == "Installing" { print $2, "", $3, $4; next }
-        $1 != "Reinstalling" && $4 == "->" { print $2, $3, $5, $6 }' | sort -u >"$work/planned"
+    read_plan >"$work/planned"
 }
 caught() { # the first package of the plan that must not change
     matching "$work/staying" <"$work/planned" | sed -n "1s/$tab.*//p"
@@ -299,18 +362,12 @@ if [ -s "$work/planned" ]; then
     if $dry_run || $fetched; then indexes=$work/cache; fi
     for index in "$indexes"/APKINDEX.*.tar.gz; do
         tar -xzOf "$index" APKINDEX 2>/dev/null
-    done | awk -F : '$1 == "P" { name = $2 } $1 == "V" { version = substr($0, 3) }
+    done | tee "$work/index" | awk -F : '$1 == "P" { name = $2 } $1 == "V" { version = substr($0, 3) }
         $1 == "S" { size = $2 } $0 == "" { if (name != "") print name "\t" version "\t" size; name = "" }' >"$work/sizes"
     awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { from[$1 FS $2] = $3; next } FILENAME == ARGV[2] { size[$1 FS $2] = $3; next }
         { print $1, $2, $3, from[$1 FS $3], "", size[$1 FS $3] }' "$work/origins" "$work/sizes" "$work/planned" >"$work/plan"
 fi
 
-why_left() { # name
-    if is_excluded "$1"; then echo excluded; return; fi
-    if grep -q -x -F -e "$1" "$work/locked"; then echo held; return; fi
-    if cut -f 1 "$work/unfetched" | grep -q -x -F -e "$1"; then echo not_fetched; return; fi
-    echo kept_back
-}
 leave
 report_limit "$work/plan" "$work/now"
 
@@ -330,34 +387,5 @@ perform() {
     explained=$(failed_scripts "$said" "$said.errors" | cat "$work/refused" - | grep -c .)
     if [ "$result" -le "$explained" ]; then result=0; fi
     return "$result"
-}
-
-# A repository keeps only its newest version, so one that none offers any more has the origin of the next newer one.
-list_inventory() {
-    # shellcheck disable=SC2046 # names hold no blanks
-    apk_ policy $(installed | cut -f 1) >/dev/null
-    awk -v OFS='\t' 'FILENAME == ARGV[1] {
-            if (/ policy:$/) { name = $1; has = 0 }
-            else if ($1 ~ /lib\/apk\/db\/installed/) has = 1
-            else if (/^    / && has && !(name in origin) && $1 !~ /^\/var\/tmp\/nanny-|^etc\/apk\/cache/) {
-                where = $NF; sub(/:\/\/[^\/]*@/, "://", where)
-                origin[name] = where ~ /\/(v[0-9.]+|latest-stable)\/(main|community)\/?$/ ? "Alpine" : where ~ /\/edge\/[a-z]+\/?$/ ? "Alpine edge" : where
-            }
-            next
-        }
-        function flush() { print field["P"], field["V"], field["A"], field["o"], "", "", origin[field["P"]]; split("", field) }
-        /^[PVAo]:/ { field[substr($0, 1, 1)] = substr($0, 3) } $0 == "" { flush() } END { flush() }' "$said" "$records/installed"
-}
-package_files() {
-    awk '/^P:/ { name = substr($0, 3) } /^F:/ { folder = substr($0, 3) } /^R:/ { print name "\t/" folder "/" substr($0, 3) }' "$records/installed" ||
-        mark_code_unread
-}
-install_times() {
-    # apk records only the time of its last change.
-    sed -n "s/^P:\(.*\)/\1$tab$(stat -c %Y "$records/installed")/p" "$records/installed"
-}
-
-after() {
-    kernel_alone
 }
 carry_out "$@"

@@ -58,7 +58,10 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_hook.sh"
 . "${0%/*}/apt_repack.sh"
 . "${0%/*}/apt_origin.sh"
-. "${0%/*}/apt_saved.sh"
+. "${0%/*}/saved.sh"
+. "${0%/*}/save.sh"
+. "${0%/*}/downgrade.sh"
+. "${0%/*}/pins.sh"
 . "${0%/*}/apt_save.sh"
 . "${0%/*}/apt_downgrade.sh"
 . "${0%/*}/apt_pins.sh"
@@ -89,20 +92,11 @@ for word in "$@"; do
         --put-back) may_put_back=true ;;
         --replacements=install | --replacements=leave) replacements=${word#*=} ;;
         --replacements*) fail 2 "--replacements must be install or leave." ;;
-        --save-packages) saving=true ;;
-        --save-packages=*)
-            saving=true storage_budget=${word#*=}
-            case $storage_budget in '' | *[!0-9]* | 0?* | ????????????????*) fail 2 "--save-packages takes a number of KiB." ;; esac ;;
-        --save-seconds=*)
-            saving_seconds=${word#*=}
-            case $saving_seconds in '' | *[!0-9]* | 0?* | ??????*) fail 2 "--save-seconds takes a number of seconds." ;; esac ;;
-        --downgrade-step=*) is_search_step=true must_save=${word#*=} ;;
-        --downgrade=*) downgrades="$downgrades,${word#*=}" ;;
         *) set -- "$@" "$word" ;;
     esac
 done
 options "$@"
-[ -z "$downgrades" ] || check_downgrade_option
+check_downgrade_option
 ! $download_only || repair=false saving=false
 serves debian ubuntu devuan
 for program in apt-get apt apt-mark apt-config dpkg-query awk sed grep mktemp; do
@@ -131,6 +125,7 @@ eval "$(apt-config shell native APT::Architecture preferences Dir::Etc::preferen
 : "${keys:=/dev/null}" "${key_parts:=/dev/null}" "${binary_cache:=}"
 : "${status:=/var/lib/dpkg/status}"
 database=${status%/*}
+[ -d "$database/info" ] || saving=false
 system_lists=$lists
 private=$work # where a dry run has its indexes
 

@@ -16,10 +16,6 @@ kept=$root/var/tmp/nanny-apt-cache
 kept_limit=524288 kept_part=4
 keeping=false answers=''
 
-digest() {
-    sum=$(sha256sum)
-    echo "${sum%% *}"
-}
 describe_settings() {
     apt-config dump
     find -L "$source_list" "$source_parts" "$preferences" "$preference_parts" "$keys" "$key_parts" -type f \

@@ -1,16 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# Install earlier versions of some packages, and change nothing else.
-#
-# --downgrade=NAME=FROM=TO=SHA256,... does that with saved packages, instead of an upgrade and without a network. With
-# the versions swapped it installs the update again. An empty version means that the package is not installed. The same
-# call finishes a run that was killed.
-#
-# --downgrade-step=NAME,... makes that a step of a search. The installed versions of these packages must be saved first,
-# and no saved package is removed, since a later step may need it.
-#
-# nanny-ops: downgrade
-# nanny-ops: downgrade-step
-downgrades='' is_search_step=false must_save=''
+# The part of downgrade.sh that is apt's own.
 
 # ---- The mechanism, which apt_stop.sh uses too -----------------------------------------------------------------------
 # $work/way-back has a line for each package: name, argument for apt-get, version.
@@ -59,49 +48,17 @@ install_way_back() { # the exit code of apt-get is in "code"
 installed_version() { # package
     installed "$work/known" | awk -F '\t' -v name="$1" '$1 == name { print $2 }'
 }
-check_downgrade_option() {
-    set -- '[0-9][A-Za-z0-9.+:~-]*'
-    wrong=$(printf '%s\n' "${downgrades#,}" | tr ',' '\n' |
-        grep -v -x -e "$name_pattern=\($1\)\{0,1\}=$1=[0-9a-f]\{64\}" -e "$name_pattern=$1==") || return 0
-    fail 2 "--downgrade: '$(printf '%s' "$wrong" | head -n 1)' is not NAME=FROM=TO=SHA256."
-}
-refuse_downgrade() { # why, package, sentence
-    report_saved
-    note refused why "$1" name "$2" text "$3"
-    fail 9 "nothing was changed: $3"
-}
-
-# Add a package to $work/way-back, unless it has the wanted version already.
-choose_saved() { # name, from, to, checksum
-    present=$(installed_version "$1")
-    [ "$present" = "$2" ] || [ "$present" = "$3" ] ||
-        refuse_downgrade other_version "$1" "$1 has changed since the patch: its version is ${present:-none}, not ${2:-none}."
+state_of() { # package
     case $(awk -F '\t' -v name="$1" '$1 == name { print $3 }' "$work/known") in
-        hold*) [ "$present" = "$3" ] && return
-            refuse_downgrade held "$1" "$1 is held on the system itself. Run 'apt-mark unhold $1' there first." ;;
-        *reinst* | *half-* | *unpacked) ;;
-        *) [ "$present" != "$3" ] || return 0 ;;
+        hold*) echo held ;;
+        *reinst* | *half-* | *unpacked) echo torn ;;
     esac
-    file=$1-
-    if [ -n "$3" ]; then
-        file=$(saved_file "$1" "$3") ||
-            refuse_downgrade not_saved "$1" "$1 $3 is no longer saved: it has expired, made room for a later patch, or was deleted."
-        [ "$(digest <"$file")" = "$4" ] || refuse_downgrade damaged "$1" "$file has changed since it was saved."
-        echo "${file%/*}" >>"$work/used-sets"
-        printf '%s\t%s\n' "$1" "$("$dpkg-deb" --field "$file" Installed-Size)" >>"$work/unpacked"
-    fi
-    printf '%s\t%s\t%s\n' "$1" "$file" "$3" >>"$work/way-back"
 }
-# Refuse to leave a package behind that was saved with these, and has got the same version of their source.
-check_whole_sources() {
-    package_sources >"$work/sources"
-    behind=$(sort -u "$work/used-sets" | while read -r folder; do name_saved "$folder"/*.deb; done | awk -F '\t' '
-        FILENAME == ARGV[1] { version[$1] = $2; next }
-        FILENAME == ARGV[2] { source[$1] = $2 " " $3; next }
-        FILENAME == ARGV[3] { named[$1] = 1; if (version[$1] "" == $2 "") goes[source[$1]] = 1; next }
-        !($1 in named) && ($1 in version) && version[$1] "" != $2 "" && (source[$1] in goes) { print $1 }
-    ' "$work/before" "$work/sources" "$work/asked-plan" - | join ' ')
-    [ -z "$behind" ] || refuse_downgrade incomplete "${behind%% *}" "the packages of one source go together, but these are not named: $behind."
+how_to_unhold() { # package
+    echo "Run 'apt-mark unhold $1'"
+}
+unpacked_size() { # file
+    "$dpkg-deb" --field "$1" Installed-Size
 }
 # The named packages may be unfinished, by their update or by a downgrade that was killed. Others need --repair.
 check_other_damage() {
@@ -112,18 +69,10 @@ check_other_damage() {
     note interrupted what "$damage" repaired: false
     fail 6 "dpkg has not finished other packages: $damage. Run 'dpkg --configure -a' first, or patch with --repair."
 }
-plan_downgrade() {
-    printf '%s\n' "${downgrades#,}" | tr ',' '\n' | sort -u >"$work/requested"
-    cut -d = -f 1-3 "$work/requested" | tr '=' '\t' >"$work/asked-plan"
-    : >"$work/way-back"
-    while IFS='=' read -r name from to wanted_sum; do choose_saved "$name" "$from" "$to" "$wanted_sum"; done <"$work/requested"
-    check_whole_sources
+prepare_way_back() {
     check_other_damage
     # apt-get does not read the journal of a dpkg that was killed. Any call that may write empties it into the database.
     if has_journal && ! $dry_run; then settle --set-selections; fi
-    [ ! -s "$work/way-back" ] || simulate_way_back ||
-        refuse_downgrade dependencies '' "$obstacle. If those packages were updated too, take them back together."
-    awk -F '\t' 'FILENAME == ARGV[1] { goes[$1] = 1; next } $1 in goes' "$work/way-back" "$work/asked-plan" >"$work/planned"
 }
 
 # Report all updates as left, by the indexes that are there.
@@ -168,31 +117,10 @@ fail_downgrade() {
     exit "${stopped:-100}"
 }
 
-# A search keeps both versions of each update, so its saved packages may take a larger part of the free space.
-keep_saved_packages() {
-    saved_part=4
-    printf '%s\n' "$saved_packages"/* >>"$work/used-sets"
-}
-check_way_forward() {
-    touch "$work/saved" "$work/not-saved"
-    unsaved=$(printf '%s\n' "$must_save" | tr ',' '\n' | awk -F '\t' 'FILENAME == ARGV[1] { saved[$1] = 1; next }
-        FILENAME == ARGV[2] { if ($2 != "") changes[$1] = 1; next } ($1 in changes) && !($1 in saved) { print; exit }
-    ' "$work/saved" "$work/planned" -)
-    [ -n "$unsaved" ] || return 0
-    clause=$(awk -F '\t' -v name="$unsaved" '$1 == name { print ": " $7 }' "$work/not-saved")
-    refuse_downgrade no_way_forward "$unsaved" "the search could not install $unsaved again, because its installed version cannot be saved$clause."
-}
-
 run_downgrade() {
-    saving=true starts_failed=true code=0
+    code=0
     : >"$work/policy"
-    plan_downgrade
-    readable <"$work/planned" | sed 's/^upgrade/replace/'
-    if $is_search_step; then keep_saved_packages; fi
-    [ ! -s "$work/planned" ] || give_way "$work/planned"
-    check_room "$work/planned"
-    save_packages "$work/asked-plan"
-    if $is_search_step; then check_way_forward; fi
+    prepare_downgrade
     if $dry_run; then report_pending; finish "$work/planned"; fi
     report_when_stopped
     pin_downgrades

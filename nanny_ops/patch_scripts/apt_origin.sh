@@ -16,7 +16,7 @@
 
 # Print name and origin for each upgrade of a plan: distribution, proxmox, backport, vendor, other_release or unknown.
 update_origins() { # plan; $work/policy has the output of apt-cache policy
-    awk -v OFS='\t' -v id="$(release ID | grep . || echo linux)" -v number="$(release VERSION_ID)" -v codenames=" $(release VERSION_CODENAME) $(release UBUNTU_CODENAME) " '
+    awk -v OFS='\t' -v id="$(release ID | grep . || echo linux)" -v number="$(release VERSION_ID)" -v codenames=" $(release VERSION_CODENAME) $(release UBUNTU_CODENAME) " "$awk_series"'
         function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
         function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
         function of_repository(    codename, is_proxmox) {
@@ -28,7 +28,6 @@ update_origins() { # plan; $work/policy has the output of apt-cache policy
             if (!index(codenames, " " codename " ")) return "other_release"
             return is_proxmox ? "proxmox" : "distribution"
         }
-        function series(version) { sub(/-[^-]*$/, "", version); sub(/([+~]|ubuntu).*/, "", version); sub(/\.[0-9]+$/, "", version); return version }
         function of_dropped(name, old, new,    mark) {
             mark = "[+~]deb" number "u[0-9]+(\\+b[0-9]+)?$"
             if (old ~ /bpo[0-9]/) return "backport"
@@ -39,16 +38,12 @@ update_origins() { # plan; $work/policy has the output of apt-cache policy
             if (old ~ ("-[0-9]+ubuntu[0-9]+[~.]" number "(\\.[0-9]+)*$")) return "distribution"
             return "unknown"
         }
-        # A date, as of tzdata, is no series.
-        function is_new_series(old, new) {
-            return new ~ /ubuntu/ && series(new) !~ /(^|[.:])20[0-9][0-9]/ && series(old) "" != series(new) ""
-        }
         FILENAME == ARGV[2] {
             split($0, step, "\t"); name = step[1]
             found = origin[name, step[3]]
             if (found == "proxmox" && origin[name, step[2]] !~ /^(distribution)?$/) found = origin[name, step[2]]
             if (found == "distribution") found = origin[name, step[2]] != "" ? origin[name, step[2]] : of_dropped(name, step[2], step[3])
-            if (found == "distribution" && is_new_series(step[2], step[3])) found = "vendor"
+            if (found == "distribution" && step[3] ~ /ubuntu/ && is_new_series(step[2], step[3])) found = "vendor"
             print name, (found == "" ? "unknown" : found)
             next
         }

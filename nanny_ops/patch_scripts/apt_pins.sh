@@ -2,8 +2,7 @@
 # The pin file, which keeps faulty versions and held packages from the target's own apt, such as unattended-upgrades.
 #
 # The pin of a faulty version is exact, so unlike "apt-mark hold" it lets a newer version in. A patch ignores the file: see
-# write_configuration. This script pins what it downgrades, and drops outdated pins. For all other changes the job calls
-# set_pins, because a rollback would erase what the script had written.
+# write_configuration.
 #
 # The pin of a hold bars every version but the installed one, also those that are not published yet. The file keeps the
 # names and patterns of the holds in comments, and each write matches them against the installed packages again.
@@ -11,8 +10,6 @@
 # A pin does not protect the installed version: a full upgrade removes the package if another update conflicts with that
 # version. Such an update therefore gets a protective pin. Protective pins are computed again at each write, so they end
 # with the requested pins that need them.
-#
-# nanny-ops: pins
 
 # Print the name and version of each pin. A protective pin has a third field: the packages that it protects.
 read_pins() {
@@ -239,37 +236,7 @@ pin_ranges() {
         }' | sort -u
 }
 
-# Set $new_holds from the arguments of set_pins.
-choose_holds() {
-    old_holds=$(hold_patterns) || return
-    new_holds=''
-    for word; do
-        case $word in
-            hold=*) ;;
-            keep-hold=*) printf '%s\n' "$old_holds" | grep -q -x -F -e "${word#*=}" || continue ;;
-            *) continue ;;
-        esac
-        new_holds="$new_holds${word#*=}
-"
-    done
-}
-
-# Rewrite the file. The holds stay, unless the first argument is "holds". They are then replaced by these arguments:
-#   hold=PATTERN       this hold is pinned
-#   keep-hold=PATTERN  this hold stays if the file has it
-# Each other argument is KIND=NAME=VERSION:
-#   keep     the pins up to this version stay
-#   add      the same, and this version is pinned, with the offered ones before it
-#   offered  a version that a repository has; after a rollback the indexes no longer know it
-# The packages of one source version are pinned together. A package that is not installed gets no pin, because the
-# corrected version may need that package too.
-set_pins() {
-    read_pins >/dev/null || return # else the pins to keep would be lost
-    [ "${1:-}" != holds ] || choose_holds "$@" || return
-    for word; do
-        shift
-        case $word in holds | hold=* | keep-hold=*) ;; *) set -- "$@" "$word" ;; esac
-    done
+set_version_pins() { # the arguments of set_pins that name versions
     [ $# -gt 0 ] || [ -n "$(hold_patterns)" ] || { write_pins "$preference_parts" </dev/null; return; }
     packages=$(dpkg-query -W -f='installed ${binary:Package} ${Version} ${source:Package}_${source:Version} ${db:Status-Status}\n') || return
     facts=$(
@@ -297,9 +264,6 @@ set_pins() {
 
 # --- for patch scripts only
 
-pin_warning() {
-    note warning text "$1"
-}
 warn_of_pins() {
     pin_warning "$preference_parts/$downgrade_pins could not be written, so unattended-upgrades may install a harmful update."
 }

@@ -5,14 +5,16 @@ from functools import cache
 from pathlib import Path
 
 FOLDER = Path(__file__).parent
-#: Parts that several scripts share, and parts of apt's; none is a script itself.
+#: Parts that several scripts share; none is a script itself.
 SHARED = (
     "common.sh", "proxy.sh", "room.sh", "services.sh", "inventory.sh", "versions.sh", "steps.sh", "cause.sh", "rpm.sh",
     "profile.sh", "next_boot.sh", "boot_loader.sh", "boot_report.sh", "downloads.sh", "node.sh", "runtime.sh",
     "init_scripts.sh", "boot_devices.sh", "coverage.sh", "loaded_code.sh", "other_release.sh", "boot_network.sh",
-    "vendors.sh",
+    "vendors.sh", "saved.sh", "save.sh", "downgrade.sh", "originals.sh", "pins.sh", "recorded_pins.sh",
+    "manager.sh",
 )  # fmt: skip
-PARTS = "apt_*.sh"
+#: The parts of one package manager.
+PARTS = ("apt_", "rpm_", "dnf_", "zypper_", "apk_")
 #: Lists the services of a target without systemd; the health check needs it too.
 INIT_SCRIPTS = FOLDER / "init_scripts.sh"
 #: Finds the modules that interpreters have loaded; the search for suspects needs it too.
@@ -43,8 +45,13 @@ def release_script() -> bytes:
 
 def profile_script() -> str:
     """Return a script that only prints the profile of a target."""
-    functions = (FOLDER / "profile.sh").read_text("ascii").partition("# --- for patch scripts only")[0]
-    return compact(f"{INIT_SCRIPTS.read_text('ascii')}{functions}list_profile")
+    return f"{functions('init_scripts', 'profile')}\nlist_profile"
+
+
+def functions(*parts: str) -> str:
+    """Return some parts for a query of the job, without what only patch scripts need."""
+    texts = ((FOLDER / f"{part}.sh").read_text("ascii") for part in parts)
+    return compact("".join(text.partition("# --- for patch scripts only")[0] for text in texts))
 
 
 def appliance_function() -> str:
@@ -84,9 +91,9 @@ def kernel_script() -> str:
 @cache  # each look at a target sends it
 def _boot_script(check: str, parts: tuple[str, ...] = ("boot_loader.sh", "boot_devices.sh")) -> str:
     in_container = _common_function("in_container")
-    functions = _PARAMETERS.sub(r"\1", "".join((FOLDER / name).read_text("ascii") for name in ("next_boot.sh", *parts)))
+    checks = _PARAMETERS.sub(r"\1", "".join((FOLDER / name).read_text("ascii") for name in ("next_boot.sh", *parts)))
     run = f"{{ {check}; echo {NEXT_BOOT_END}; }} | unaccepted"
-    return compact(f"export LC_ALL=C\nroot=${{NANNY_ROOT:-}}\n{in_container}{functions}{run}")
+    return compact(f"export LC_ALL=C\nroot=${{NANNY_ROOT:-}}\n{in_container}{checks}{run}")
 
 
 def compact(script: str) -> str:
@@ -96,4 +103,6 @@ def compact(script: str) -> str:
 
 def scripts() -> list[str]:
     """Return the file names of all scripts."""
-    return sorted(path.name for path in FOLDER.glob("*.sh") if path.name not in SHARED and not path.match(PARTS))
+    return sorted(
+        path.name for path in FOLDER.glob("*.sh") if path.name not in SHARED and not path.name.startswith(PARTS)
+    )

@@ -126,6 +126,11 @@ changes() {
     END { print "]" }'
 }
 
+digest() { # the SHA-256 of stdin
+    sum=$(sha256sum)
+    echo "${sum%% *}"
+}
+
 fail() { # exit code, message
     echo "$self: $2" >&2
     case $1 in
@@ -176,6 +181,10 @@ further_option() { # option, value; false if this script does not have it
     esac
 }
 
+saving_option() { # downgrade.sh has some
+    false
+}
+
 options() { # the script's own arguments
     use_proxy # before --verbose takes effect: a proxy's URL may contain a password
     while [ $# -gt 0 ]; do
@@ -212,7 +221,7 @@ $found" ;;
                     --repair) repair=true ;;
                     --restart-services) restart_services=true ;;
                     --verbose | -v) set -x ;;
-                    *) further_option "$option" "$value" || fail 2 "unknown option '$1'; the options are --dry-run, --exclude, --only, --security-only, --dist-upgrade, --autoremove, --conffiles, --lock-timeout, --repair, --restart-services, --restart-except and --verbose." ;;
+                    *) further_option "$option" "$value" || saving_option "$1" || fail 2 "unknown option '$1'; the options are --dry-run, --exclude, --only, --security-only, --dist-upgrade, --autoremove, --conffiles, --lock-timeout, --repair, --restart-services, --restart-except and --verbose." ;;
                 esac ;;
         esac
         shift

@@ -28,6 +28,8 @@ SERVED: dict[str, tuple[str, ...]] = {
     "pacman": ("arch", "archlinux", "archarm", "manjaro", "endeavouros", "cachyos"),
     "apk": ("alpine", "postmarketos"),
 }
+#: The scripts that save packages, downgrade them and write pins.
+WITH_DOWNGRADES = frozenset({"apt", "dnf", "zypper", "apk"})
 _SCRIPTS = {name: script for script, served in SERVED.items() for name in served}
 #: Unsupported distributions with the reason; they are excluded even if they are related to a supported one.
 UNSERVED = {

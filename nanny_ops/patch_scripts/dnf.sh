@@ -5,6 +5,7 @@
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
+#          [--save-packages[=KIB]] [--save-seconds=N] [--downgrade=NAME=FROM=TO=SHA256,...] [--downgrade-step=NAME,...]
 #
 # --dist-upgrade is dnf's distro-sync: every package gets the repositories' version, even if that needs removals or
 # downgrades. A dry run keeps its indexes, logs and history in a temporary directory. Exclusions are options of one
@@ -36,8 +37,19 @@ lock_words='another copy is running|waiting for process with pid|failed to obtai
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
+. "${0%/*}/rpm_packages.sh"
 . "${0%/*}/rpm.sh"
+. "${0%/*}/saved.sh"
+. "${0%/*}/save.sh"
+. "${0%/*}/downgrade.sh"
+. "${0%/*}/pins.sh"
+. "${0%/*}/recorded_pins.sh"
+. "${0%/*}/originals.sh"
+. "${0%/*}/rpm_downgrade.sh"
+. "${0%/*}/dnf_pins.sh"
+. "${0%/*}/dnf_downgrade.sh"
 options "$@"
+check_downgrade_option
 version=$(release VERSION_ID)
 case $distribution:${version%%.*} in
     rhel:[67] | centos:[67] | ol:[67] | scientific:[67] | cloudlinux:[67] | amzn:*)
@@ -47,27 +59,38 @@ begin fedora rhel centos
 lock_files="$root/var/lib/dnf/rpmdb_lock.pid $root/var/cache/dnf/metadata_lock.pid $root/run/dnf/rpmtransaction.lock"
 lock_files="$lock_files $root/var/lib/rpm/.rpm.lock $root/usr/lib/sysimage/rpm/.rpm.lock"
 
-# Use the name of the program that "dnf" links to; asking it for its version would write logs.
-case $(readlink -f "$(command -v dnf)") in
-    *dnf5) five=true ;;
-    *) five=false ;;
-esac
 COLUMNS=1000 # dnf5 folds its table at this width, in the middle of words
 export COLUMNS
 
 dnf_() { # dnf with the common options; the private folders of a dry run are in $private
     if $none_enabled; then no_output && return; fi
     # shellcheck disable=SC2086 # options without blanks, as dnf itself splits them
-    set -- dnf -y $private --nobest "--setopt=*.skip_if_unavailable=$skip" $disabled $exclusions "$@"
+    set -- $time_limit dnf -y $unpinned $private --nobest "--setopt=*.skip_if_unavailable=$skip" $disabled $exclusions "$@"
+    ! $is_cached || set -- "$@" --cacheonly
     $five || set -- "$@" --setopt=exit_on_lock=True
     unlocked "$@"
 }
 # dnf5 does not say which repository it skips, so it must skip none by itself; those that fail are in $disabled.
-if $five; then skip=False unfiltered='--setopt=disable_excludes=*'; else skip=True unfiltered=--disableexcludes=all; fi
+if $five; then skip=False; else skip=True; fi
 disabled='' none_enabled=false
 exclude_for_node
 exclude_vendors
 exclude_by_option
+
+unpinned=''
+if obeys_pins; then cat "$dnf_conf"; else without_pins; fi >"$work/dnf.conf" 2>/dev/null
+if grep -q -s '^# BEGIN nanny-ops' "$dnf_conf"; then unpinned=--config=$work/dnf.conf; fi
+
+# What the administrator has locked.
+{
+    sed -n '/^[[:space:]]*#/d; s/^!//; /./p' "$root/etc/dnf/plugins/versionlock.list" |
+        sed 's/-[0-9][0-9]*:.*//; s/-[0-9][^-]*-[^-]*$//'
+    sed -n 's/^name *= *"\(.*\)".*/\1/p' "$root/etc/dnf/versionlock.toml"
+    sed -n 's/^exclude\(pkgs\)\{0,1\} *= *//p' "$work/dnf.conf" | tr ', ' '\n' | sed '/^$/d'
+} >"$work/held" 2>/dev/null
+# The exclusions of a repository say nothing about a file that is from another one.
+sed -n 's/^exclude\(pkgs\)\{0,1\} *= *//p' "$root"/etc/yum.repos.d/*.repo 2>/dev/null | tr ', ' '\n' | sed '/^$/d' |
+    cat "$work/held" - >"$work/locked"
 
 # dnf's cached indexes may be of any age, so they are always refreshed once.
 private=''
@@ -77,8 +100,6 @@ if $dry_run; then
     private="--setopt=cachedir=$work/cache --setopt=system_cachedir=$work/cache --setopt=logdir=$work/log"
     if ! $five; then private="$private --setopt=persistdir=$work/state"; fi
 fi
-
-check_interrupted
 
 # --- available updates -------------------------------------------------------------------------------------------------
 
@@ -113,24 +134,24 @@ refresh_5() { # one at a time after a failure: the errors of all repositories ar
     done <"$work/repositories"
     disabled=$(cut -f 1 "$work/missed-why" | sed 's/^/--disablerepo=/')
 }
-if $five; then refresh_5; else refresh_4; fi
-report_missed "$work/missed-why"
-if [ "$(wc -l <"$work/repositories")" -le "$(wc -l <"$work/missed-why")" ]; then
+refresh_all() {
+    if $five; then refresh_5; else refresh_4; fi
+    report_missed "$work/missed-why"
+    [ "$(wc -l <"$work/repositories")" -le "$(wc -l <"$work/missed-why")" ] || return 0
     [ -n "$incomplete" ] || fail 100 "no package repository is enabled, so available updates are unknown."
     fail_refresh "no repository could be refreshed: $incomplete."
-fi
+}
 
 # Query without exclusions and locks, so that the packages they hold back can be reported. dnf5 does not expand \t.
-format="%{name}$tab%{arch}$tab%{epoch}:%{version}-%{release}$tab%{repoid}$tab%{downloadsize}"
+format="%{name}$tab%{arch}$tab%{epoch}:%{version}-%{release}$tab%{repoid}$tab%{downloadsize}$tab%{vendor}"
 if $five; then format="$format\\n"; fi
-wanted=$exclusions exclusions=''
-query() { # file, arguments of repoquery; writes name, version, repository, size
+query() { # file, arguments of repoquery; writes name, version, repository, size, vendor
     into=$1
     shift
     dnf_ -q "$unfiltered" repoquery "$@" --qf "$format" || fail 100 "dnf cannot list updates$(describe_cause "$said.errors" "$said")."
     grep '	' "$said" | awk -F '\t' -v OFS='\t' -v native="$native" '{ version = $3
         sub(/^(0|\(none\)):/, "", version)
-        print ($2 == native || $2 == "noarch" ? $1 : $1 "." $2), version, $4, $5 }' | sort -u >"$into"
+        print ($2 == native || $2 == "noarch" ? $1 : $1 "." $2), version, $4, $5, $6 }' | sort -u >"$into"
 }
 list_offered() {
     query "$work/offered" --upgrades --latest-limit=1
@@ -144,24 +165,30 @@ list_release_offers() { # package
 }
 disable_repositories() { # file
     disabled="$disabled $(sed 's/^/--disablerepo=/' "$1")"
-    cut -f 1 "$work/missed-why" "$work/other-release" | grep -q -v -x -F -f - "$work/repositories" || none_enabled=true
+    $is_cached || cut -f 1 "$work/missed-why" "$work/other-release" | grep -q -v -x -F -f - "$work/repositories" || none_enabled=true
 }
-list_offered
-keep_release /etc/yum.repos.d /etc/yum/vars/releasever /etc/dnf/vars/releasever
-
 # Advisories: which packages have an uninstalled security advisory, and whether there are any at all.
-if $five; then advisories='advisory list'; else advisories='updateinfo list'; fi
-# shellcheck disable=SC2086 # two words
-dnf_ -q "$unfiltered" $advisories --security || fail 100 "dnf cannot list advisories$(describe_cause "$said.errors" "$said")."
-packages_in "$said" >"$work/security"
-has_security=true
-if [ ! -s "$work/security" ]; then # the list of all advisories is long, and needed only here
+list_advisories() {
+    if $five; then advisories='advisory list'; else advisories='updateinfo list'; fi
+    # shellcheck disable=SC2086 # two words
+    dnf_ -q "$unfiltered" $advisories --security || fail 100 "dnf cannot list advisories$(describe_cause "$said.errors" "$said")."
+    packages_in "$said" >"$work/security"
+    has_security=true
+    [ ! -s "$work/security" ] || return 0 # the list of all advisories is long, and needed only here
     # shellcheck disable=SC2086
     if dnf_ -q "$unfiltered" $advisories --all; then packages_in "$said"; fi >"$work/advised"
     [ -s "$work/advised" ] || has_security=false
-fi
-exclusions=$wanted
-require_advisories
+}
+list_updates() { # writes $work/available
+    wanted=$exclusions exclusions=''
+    list_offered
+    keep_release /etc/yum.repos.d /etc/yum/vars/releasever /etc/dnf/vars/releasever
+    list_advisories
+    exclusions=$wanted
+    require_advisories
+    read_installed
+    list_available
+}
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
@@ -174,8 +201,12 @@ plan() { # file, arguments
         cat "$said" "$said.errors" >&2
         fail 100 "dnf cannot plan this upgrade$(describe_cause "$said.errors" "$said")."
     done
+    read_plan "$into"
+}
+read_plan() { # file
     if $five; then table_5 "$said"; else rpm_table "$said"; fi >"$work/table"
-    planned "$into"
+    awk -F '\t' '$1 == "Replacing" { print $2 "\t" above; next } { above = $2 }' "$work/table" >>"$work/ties"
+    planned "$1"
 }
 
 unlocked_plan() {
@@ -192,8 +223,22 @@ table_5() { # dnf5's table: one row a line, the size (as installed) has two word
         { print section, $1, $2, $3, $4 }' "$1"
 }
 
-read_installed
-list_available
+after() {
+    none_enabled=false # this command works without a repository
+    dnf_ -q needs-restarting -r
+    if grep -q 'Core libraries or services have been updated' "$said"; then
+        tool_says=true
+        sed -n 's/^ *\* //p' "$said" >"$work/reasons"
+    elif grep -q -E '(No core libraries or services have been updated|Reboot should not be necessary)' "$said"; then
+        tool_says=false
+    fi
+}
+
+[ -z "$downgrades" ] || run_downgrade
+check_interrupted
+tidy_saved
+refresh_all
+list_updates
 
 verb=upgrade
 if $dist_upgrade; then verb=distro-sync; fi
@@ -241,13 +286,6 @@ unlimited=$exclusions
 prepare_limit
 limit_plan "$work/plan" "$work/now"
 
-# What the administrator has locked.
-sed -n '/^[[:space:]]*#/d; s/^!//; /./p' "$root/etc/dnf/plugins/versionlock.list" 2>/dev/null |
-    sed 's/-[0-9][0-9]*:.*//; s/-[0-9][^-]*-[^-]*$//' >"$work/locked"
-sed -n 's/^name *= *"\(.*\)".*/\1/p' "$root/etc/dnf/versionlock.toml" >>"$work/locked" 2>/dev/null
-sed -n 's/^exclude\(pkgs\)\{0,1\} *= *//p' "$root/etc/dnf/dnf.conf" "$root"/etc/yum.repos.d/*.repo 2>/dev/null |
-    tr ',' '\n' | tr ' ' '\n' | sed '/^$/d' >>"$work/locked"
-
 if $autoremove; then
     plan "$work/unneeded" autoremove
     awk -F '\t' '$3 == ""' "$work/unneeded" >"$work/removals"
@@ -261,23 +299,14 @@ upgrade() {
     result=0
     # dnf5 does nothing if one of the names is now excluded, unless an option skips those.
     if $five && [ $# -gt 0 ]; then set -- --skip-unavailable "$@"; fi
-    if $full; then dnf_ $verb || result=$?; elif [ $# -gt 0 ]; then dnf_ upgrade "$@" || result=$?; fi
+    if $full; then set -- $verb; elif [ $# -gt 0 ]; then set -- upgrade "$@"; else return 0; fi
+    if $keeps_downloads; then set -- --setopt=keepcache=True "$@"; fi
+    dnf_ "$@" || result=$?
 }
 perform() {
     upgrade_others "$@"
     remove_unneeded dnf_ --setopt=clean_requirements_on_remove=False remove
     return "$result"
-}
-
-after() {
-    none_enabled=false # this command works without a repository
-    dnf_ -q needs-restarting -r
-    if grep -q 'Core libraries or services have been updated' "$said"; then
-        tool_says=true
-        sed -n 's/^ *\* //p' "$said" >"$work/reasons"
-    elif grep -q -E '(No core libraries or services have been updated|Reboot should not be necessary)' "$said"; then
-        tool_says=false
-    fi
 }
 # shellcheck disable=SC2046 # names hold no blanks
 carry_out $(cat "$work/named")

@@ -1,25 +1,5 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# Code shared by the dnf, yum and zypper scripts: all calls of rpm itself. Included after steps.sh.
-
-native=$(uname -m)
-# Use the full path: busybox has its own rpm, which its shell would prefer.
-rpm_program=$(printf '%s\n' "$PATH" | tr ':' '\n' | while read -r place; do
-    if [ -x "$place/rpm" ]; then echo "$place/rpm" && break; fi
-done)
-rpm() {
-    "${rpm_program:-/usr/bin/rpm}" "$@"
-}
-rpm_format='%{NAME}\t%|EPOCH?{%{EPOCH}:}:{}|%{VERSION}-%{RELEASE}\t%{ARCH}\n'
-
-# name, epoch:version-release, architecture -> name.architecture where it is a foreign one, and the version without "0:".
-by_name() {
-    awk -F '\t' -v OFS='\t' -v native="$native" '{
-        sub(/^0:/, "", $2)
-        if ($3 != native && $3 != "noarch" && $3 != "") $1 = $1 "." $3
-        $3 = ""
-        sub(/\t+$/, "")
-        print }'
-}
+# Code shared by the dnf, yum and zypper scripts: all calls of rpm itself. Included after steps.sh and rpm_packages.sh.
 
 installed() {
     rpm -qa --qf "$rpm_format" 2>"$work/rpm-errors" | grep -v '^gpg-pubkey	' >"$work/rpm-list"
@@ -58,6 +38,9 @@ doubled() {
     [ -s "$work/doubled-wrong" ]
 }
 
+unfinished_packages() {
+    if doubled; then sed "s/-[^-]*-[^-]*\.\([^.]*\)\$/$tab$tab\1/" "$work/doubled-wrong" | by_name; fi
+}
 half_done() {
     if doubled; then
         tr '\n' ' ' <"$work/doubled-wrong" | sed 's/^/packages installed in two versions; these are the older ones: /; s/ $//'

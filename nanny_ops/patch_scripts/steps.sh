@@ -235,7 +235,13 @@ report_conffiles() { # files with the manager's output
 
 # --- the run ---------------------------------------------------------------------------------------------------------
 
-kernels=beside
+kernels=beside is_complete=true
+before_install() { # originals.sh also saves packages here
+    check_room "$work/plan"
+}
+after_install() { # and reports them here
+    :
+}
 half_done() { # what of a transaction is left to be repaired, for managers that may leave something
     :
 }
@@ -261,7 +267,7 @@ carry_out() { # arguments for perform
     ! $distribution_only || report_left_vendors
     report_node_risks "$work/plan"
     report_major_versions "$work/plan"
-    check_room "$work/plan"
+    before_install
     performed=0 stopped='' partly='' is_offline=false
     cp "$work/plan" "$work/done"
     if ! $dry_run && [ -s "$work/plan" ]; then
@@ -298,6 +304,7 @@ carry_out() { # arguments for perform
     after
     report_services "$may_restart" reboot_notes
     [ -z "$not_back" ] || also "$not_back"
+    after_install
     report_inventory "$manager" "$(uname -m)"
     print_list "$work/done"
     if [ -n "$stopped" ]; then
@@ -324,7 +331,7 @@ also() { # what was not done as planned
 }
 # Some managers exit with an error if the script of a single package fails. Return whether that is the only cause.
 went_on() {
-    [ -s "$work/done" ] && [ -s "$work/scripts" ] && ! cause "$work/performed" "$work/performed.errors" | sed 's/; /\n/g' |
+    $is_complete && [ -s "$work/done" ] && [ -s "$work/scripts" ] && ! cause "$work/performed" "$work/performed.errors" | sed 's/; /\n/g' |
         grep -q -v -E 'script(let)? failed|exited with error|failed to execute correctly|^[0-9]+ errors?$|^[0-9.]+ [A-Za-z]+ in [0-9]+ packages$'
 }
 

@@ -35,6 +35,7 @@ lock_words='another app is currently holding the yum lock|existing lock .*anothe
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
+. "${0%/*}/rpm_packages.sh"
 . "${0%/*}/rpm.sh"
 options "$@"
 version=$(release VERSION_ID)

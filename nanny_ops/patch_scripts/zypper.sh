@@ -4,6 +4,7 @@
 #   zypper.sh [--dry-run] [--exclude=a,b] [--only=a,b] [--security-only] [--dist-upgrade] [--autoremove]
 #             [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #             [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256]
+#             [--save-packages[=KIB]] [--save-seconds=N] [--downgrade=NAME=FROM=TO=SHA256,...] [--downgrade-step=NAME,...]
 #
 # --dist-upgrade is "zypper dup". Rolling distributions (Tumbleweed, Slowroll, MicroOS) support no other upgrade, so it
 # is always used there, and --only is refused: dup takes no names. Exclusions are locks in a temporary file, in addition
@@ -36,8 +37,19 @@ lock_words='system management is locked'
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
+. "${0%/*}/rpm_packages.sh"
 . "${0%/*}/rpm.sh"
+. "${0%/*}/saved.sh"
+. "${0%/*}/save.sh"
+. "${0%/*}/downgrade.sh"
+. "${0%/*}/pins.sh"
+. "${0%/*}/recorded_pins.sh"
+. "${0%/*}/originals.sh"
+. "${0%/*}/rpm_downgrade.sh"
+. "${0%/*}/zypper_pins.sh"
+. "${0%/*}/zypper_downgrade.sh"
 options "$@"
+check_downgrade_option
 begin suse opensuse sles
 lock_files="$root/run/zypp.pid $root/var/run/zypp.pid $root/var/lib/rpm/.rpm.lock $root/usr/lib/sysimage/rpm/.rpm.lock"
 
@@ -49,22 +61,8 @@ if $rolling && $only_given; then
     fail 2 "--only: a rolling distribution can only be upgraded as a whole."
 fi
 
-# Print the system's configuration. With ZYPP_CONF, libzypp reads no other file, so the drop-in files that it knows since
-# 17.38 are joined here in its order: zypp.conf, then the others by name; a file in /etc hides its namesake in /usr/etc.
-configuration() {
-    {
-        echo zypp.conf
-        for file in "$root"/usr/etc/zypp/zypp.conf.d/*.conf "$root"/etc/zypp/zypp.conf.d/*.conf; do echo "zypp.conf.d/${file##*/}"; done | sort -u
-    } | while read -r name; do
-        file=$root/etc/zypp/$name
-        [ -e "$file" ] || file=$root/usr/etc/zypp/$name
-        if [ -r "$file" ]; then echo '[main]' && cat "$file" && echo; fi
-    done
-}
-# A copy of it names a locks file to which exclusions can be added.
+# A copy of the system's configuration names a locks file to which exclusions can be added.
 configuration >"$work/system.conf"
-locks=$(sed -n 's/^[[:space:]]*locksfile\.path[[:space:]]*=[[:space:]]*//p' "$work/system.conf" | tail -n 1)
-locks=$root${locks:-/etc/zypp/locks}
 {
     sed '/^[[:space:]]*locksfile\.path/d' "$work/system.conf"
     echo '[main]'
@@ -81,16 +79,17 @@ fi
 lock_out() { # print locks for the names on stdin, in the format of the locks file
     sed 's/.*/\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: &\n/' | sed 's/\.\('"$native"'\|i[3-6]86\|noarch\)$//'
 }
-if [ -r "$locks" ]; then cat "$locks"; fi >"$work/locks"
+if obeys_pins; then cat "$locks"; else without_pins; fi >"$work/locks" 2>/dev/null
+sed -n 's/^solvable_name: *//p' "$work/locks" | tee "$work/held" >"$work/locked"
 exclude_for_node
 exclude_vendors
-lock_out <"$work/exclude" >>"$work/locks"
-sed -n 's/^solvable_name: *//p' "$locks" >"$work/locked" 2>/dev/null
+[ -n "$downgrades" ] || lock_out <"$work/exclude" >>"$work/locks"
 
 zypper_() {
     if $dry_run; then set -- --cache-dir "$work/cache" "$@"; fi
     if [ -d "$work/repos" ]; then set -- --reposd-dir "$work/repos" "$@"; fi
-    unlocked zypper --xmlout --non-interactive "$@"
+    # shellcheck disable=SC2086 # a program and a number
+    unlocked $time_limit zypper --xmlout --non-interactive "$@"
     informed "$?"
 }
 again=false renewed=false
@@ -111,8 +110,6 @@ informed() {
     esac
     case $1 in 100 | 101 | 102 | 103 | 106 | 107) return 0 ;; *) return "$1" ;; esac
 }
-
-check_interrupted
 
 # --- available updates -------------------------------------------------------------------------------------------------
 
@@ -145,17 +142,6 @@ why_missed() { # print each repository on stdin with the reason, found above the
         printf '%s\t%s\n' "$repository" "$why"
     done
 }
-zypper_ refresh
-code=$?
-refresh_said >"$work/missed"
-why_missed <"$work/missed" >"$work/missed-why"
-report_missed "$work/missed-why"
-if [ "$code" -ne 0 ]; then
-    if grep -q -E 'Could not refresh the repositories|All services have been refreshed|No repositories' "$said" "$said.errors" || [ ! -s "$work/missed" ]; then
-        fail_refresh "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
-    fi
-fi
-
 disable_repositories() { # file of aliases or names; they are disabled in a copy of the list
     cat "$1" >>"$work/disabled"
     mkdir -p "$work/repos"
@@ -170,8 +156,20 @@ disable_repositories() { # file of aliases or names; they are disabled in a copy
             END { out() }' "$work/disabled" "$file" >"$work/repos/${file##*/}"
     done
 }
-# zypper does nothing while any repository lacks an index.
-if [ -n "$incomplete" ]; then disable_repositories "$work/missed"; fi
+refresh_all() {
+    zypper_ refresh
+    code=$?
+    refresh_said >"$work/missed"
+    why_missed <"$work/missed" >"$work/missed-why"
+    report_missed "$work/missed-why"
+    if [ "$code" -ne 0 ]; then
+        if grep -q -E 'Could not refresh the repositories|All services have been refreshed|No repositories' "$said" "$said.errors" || [ ! -s "$work/missed" ]; then
+            fail_refresh "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
+        fi
+    fi
+    # zypper does nothing while any repository lacks an index.
+    if [ -n "$incomplete" ]; then disable_repositories "$work/missed"; fi
+}
 
 list_offered() { # all packages with a newer version, including uninstallable ones: name, old, new, repository
     zypper_ --no-refresh list-updates --all || fail 100 "zypper cannot list updates$(describe_cause "$said" "$said.errors")."
@@ -191,28 +189,31 @@ list_release_offers() { # package
     elements "$said" | awk -v OFS='\t' "$(attribute)"'/^<solvable / && attribute("repository") !~ /^(\(System Packages\)|@System)$/ {
         print attribute("edition"), attribute("repository") }' >"$work/release-offers"
 }
-list_offered
-keep_release /etc/zypp/repos.d /etc/zypp/vars.d/releasever
+list_updates() { # writes $work/available
+    list_offered
+    keep_release /etc/zypp/repos.d /etc/zypp/vars.d/releasever
 
-# Which repositories publish patches at all.
-zypper_ --no-refresh patches
-awk -F '|' '/\|/ && $3 !~ /Category/ { gsub(/^ +| +$/, "", $1); print $1 }' "$said" | sort -u >"$work/telling"
-has_security=false
-if [ -s "$work/telling" ]; then has_security=true; fi
-require_advisories
+    # Which repositories publish patches at all.
+    zypper_ --no-refresh patches
+    awk -F '|' '/\|/ && $3 !~ /Category/ { gsub(/^ +| +$/, "", $1); print $1 }' "$said" | sort -u >"$work/telling"
+    has_security=false
+    if [ -s "$work/telling" ]; then has_security=true; fi
+    require_advisories
 
-# The packages of needed security patches: a patch conflicts with the versions that it replaces.
-zypper_ --no-refresh list-patches --category security
-elements "$said" | awk "$(attribute)"'/^<update .*kind="patch"/ && attribute("category") == "security" { print attribute("name") }' |
-    sort -u >"$work/patches"
-: >"$work/security"
-if [ -s "$work/patches" ]; then
-    # shellcheck disable=SC2046 # a patch's name holds no blank
-    zypper_ --no-refresh info --type patch $(cat "$work/patches")
-    awk '{ for (i = 2; i <= NF; i++) if ($i == "<" || $i == "&lt;") {
-        sub(/\.(noarch|i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", $(i - 1)); print $(i - 1) } }' "$said" |
-        sort -u >"$work/security"
-fi
+    # The packages of needed security patches: a patch conflicts with the versions that it replaces.
+    zypper_ --no-refresh list-patches --category security
+    elements "$said" | awk "$(attribute)"'/^<update .*kind="patch"/ && attribute("category") == "security" { print attribute("name") }' |
+        sort -u >"$work/patches"
+    : >"$work/security"
+    if [ -s "$work/patches" ]; then
+        # shellcheck disable=SC2046 # a patch's name holds no blank
+        zypper_ --no-refresh info --type patch $(cat "$work/patches")
+        awk '{ for (i = 2; i <= NF; i++) if ($i == "<" || $i == "&lt;") {
+            sub(/\.(noarch|i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", $(i - 1)); print $(i - 1) } }' "$said" |
+            sort -u >"$work/security"
+    fi
+    marked "$work/offered" >"$work/available"
+}
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
@@ -271,7 +272,23 @@ add_sizes() {
         "$work/sizes" "$work/plan" >"$work/both" && mv "$work/both" "$work/plan"
 }
 
-marked "$work/offered" >"$work/available"
+after() {
+    zypper --non-interactive needs-rebooting >"$said" 2>"$said.errors" </dev/null
+    case $? in
+        0) tool_says=false ;;
+        102)
+            tool_says=true
+            rpm -q --whatprovides 'installhint(reboot-needed)' --qf '%{NAME}\n' 2>/dev/null | grep -v ' ' | sort -u >"$work/reasons"
+            if [ ! -s "$work/reasons" ]; then echo 'zypper reports it' >"$work/reasons"; fi ;;
+    esac
+}
+
+[ -z "$downgrades" ] || run_downgrade
+check_interrupted
+tidy_saved
+refresh_all
+list_updates
+
 verb=update
 if $dist_upgrade || $rolling; then verb=dist-upgrade; fi
 # Repeat the default of zypp.conf explicitly: packages never change their vendor automatically.
@@ -325,6 +342,7 @@ upgrade() {
     fi
 }
 perform() {
+    ! $keeps_downloads || download_ahead
     upgrade "$@"
     while $again || others_can_go; do
         if $again; then again=false && cat "$said"; else lock_out <"$work/more" >>"$work/locks"; fi
@@ -340,16 +358,5 @@ perform() {
     done
     remove_unneeded zypper_ --no-refresh remove
     return "$result"
-}
-
-after() {
-    zypper --non-interactive needs-rebooting >"$said" 2>"$said.errors" </dev/null
-    case $? in
-        0) tool_says=false ;;
-        102)
-            tool_says=true
-            rpm -q --whatprovides 'installhint(reboot-needed)' --qf '%{NAME}\n' 2>/dev/null | grep -v ' ' | sort -u >"$work/reasons"
-            if [ ! -s "$work/reasons" ]; then echo 'zypper reports it' >"$work/reasons"; fi ;;
-    esac
 }
 carry_out "$@"

@@ -33,7 +33,9 @@ WHY_NOT_SAVED = {
     "no_room": "there was not enough disk space",
     "no_storage": "the guest's storage did not have enough space",
     "no_time": "that would have taken too long",
-    "unfinished": "dpkg had not finished its installation",
+    "unfinished": "its installation was not finished",
+    "unavailable": "no repository offers the previous version",
+    "not_fetched": "the previous version could not be downloaded",
     UNSUPPORTED: "such a package is never downgraded",
     "failed": "it could not be repacked",
     "gone": "its saved file has been removed since",
@@ -43,7 +45,15 @@ RefusalCode = Literal[
     "kernel", "certificates", "image", "updater", "manager", "unknown", "expired", "not_saved", "vendor"
 ]
 
-_KERNEL = re.compile(r"linux-(image|headers|modules|kbuild|generic|virtual)(-.*)?|(pve|proxmox)(-default)?-kernel.*")
+_KERNEL = re.compile(
+    r"linux-(image|headers|modules|kbuild|generic|virtual|virt|lts)(-.*)?|(pve|proxmox)(-default)?-kernel.*"
+    r"|kernel-(core|modules|default|uek)(-.*)?"
+)
+#: Why the packages of a package manager are never downgraded.
+_WITHOUT_DOWNGRADES = {
+    "pacman": "Packages of pacman are not downgraded, because Arch Linux supports no partial upgrade.",
+    "yum": "Packages of yum are not downgraded.",
+}
 #: With these a vendor marks new code, also where dpkg expects a packager's revision, as in ``2.0.0-rc1``.
 _NEW_CODE = "alpha|beta|build|bzr|cvs|git|hg|nightly|pre|rc|really|snapshot|svn|20[0-9]{6}"
 #: What a rebuild appends to a version without a Debian revision, such as ``+deb12u1``; ``+git1`` is new upstream code.
@@ -93,7 +103,7 @@ class RecentUpdate:
     #: The order that has installed them, and when, by its node's clock (UTC in ISO 8601).
     patch_id: Annotated[str, MaxLen(128)] = ""
     installed_at: Word = ""
-    #: The other recent updates, by source, without which apt cannot install this update; null if that is unknown.
+    #: The other recent updates, by source, without which this update cannot be installed; null if unknown.
     needs: Annotated[list[Name], MaxLen(MAX_UPDATES)] | None = None
     #: Packages that no recent update can change, and whose dependencies would make apt refuse its downgrade.
     blocked_by: Annotated[list[Name], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
@@ -104,6 +114,11 @@ class RecentUpdate:
     def is_vendor_release(self) -> bool:
         """Return whether its downgrade needs ``allow_vendor``, and in a guest a new snapshot or backup."""
         return bool(self.migration) or any(package.is_vendor_release for package in self.packages)
+
+    @property
+    def updated(self) -> list[ReplacedPackage]:
+        """Return the packages whose new versions a downgrade holds: the upgraded ones, or else a successor."""
+        return [one for one in self.packages if one.is_upgrade] or [one for one in self.packages if one.version]
 
     def expires_at(self) -> datetime | None:
         """Return until when it can be downgraded; None if its time cannot be read."""
@@ -165,7 +180,7 @@ class Refusal:
 
 
 def upstream_version(version: str) -> str:
-    """Return a version of dpkg without what its packager has added; the epoch stays."""
+    """Return a version without what its packager has added; the epoch stays."""
     if "-" in version:
         upstream, _, revision = version.rpartition("-")
         return version if re.match(_NEW_CODE, revision.lower()) else upstream
@@ -201,9 +216,8 @@ def refusal(
     if is_image(name) and not found:
         reason = f"No container has a version of {name} that a patch of the last {SAVED_FOR.days} days has recorded."
         return Refusal("image", reason, _by_hand(name, is_host=is_host))
-    if manager != "apt" and not is_image(name):
-        instead = "Use that package manager's own downgrade, such as 'dnf downgrade', and then hold the package."
-        return Refusal("manager", f"Only packages of apt are downgraded, and this system uses {manager}.", instead)
+    if not is_image(name) and (unsupported := refusal_of_manager(manager)):
+        return unsupported
     if not found:
         reason = (
             f"No patch of the last {SAVED_FOR.days} days installed the current version of {name} and saved the "
@@ -278,6 +292,11 @@ def _why_it_stays(name: str, updates: Sequence[RecentUpdate], now: datetime) -> 
     return f"{name} was not downgraded. {why}"
 
 
+def refusal_of_manager(manager: str) -> Refusal | None:
+    """Return why no package of a package manager is downgraded; None if that depends on the package."""
+    return Refusal("manager", why, _ROLL_BACK) if (why := _WITHOUT_DOWNGRADES.get(manager)) else None
+
+
 def refusal_by_name(name: str) -> Refusal | None:
     """Return why a package or application is never downgraded; None if that depends on its update."""
     if is_application(name):
@@ -319,4 +338,4 @@ def _by_hand(name: str, *, is_host: bool) -> str:
     rollback = "" if is_host else ", or roll back to a snapshot or backup"
     if is_image(name):
         return f"Name an older tag in its Compose file{rollback}."
-    return f"Install an older version if 'apt-cache madison {name}' lists one{rollback}."
+    return f"Install an older version of {name} if a repository still has one{rollback}."

@@ -100,10 +100,10 @@ class PackageException:
     @property
     def binds(self) -> str:
         """Return what obeys it."""
-        pending = " (apt pin pending)" if self.pin_pending else ""
+        pending = " (pin pending)" if self.pin_pending else ""
         if self.unpinned_on:
-            return f"apt too, but only nanny-ops on {self.unpinned_on}{pending}"
-        return "apt too" if self.pinned else f"only nanny-ops{pending}"
+            return f"the system too, but only nanny-ops on {self.unpinned_on}{pending}"
+        return "the system too" if self.pinned else f"only nanny-ops{pending}"
 
     @property
     def label(self) -> str:

@@ -129,7 +129,7 @@ class PatchRecord(PatchOptions):
     served_storages: list[str] = field(default_factory=list)
     #: The exceptions from which packages were added to ``exclude``.
     holds: list[Hold] = field(default_factory=list)
-    #: The versions to keep from the target's own apt, as ``name=version``; other pins go. Null leaves all as they are.
+    #: The versions to pin on the target, as ``name=version``; other pins go. Null leaves all as they are.
     pins: list[str] | None = None
     #: Asks for the installed packages: the digest of the list that the control plane has, or ``none``.
     known_inventory: str = ""

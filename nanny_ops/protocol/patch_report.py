@@ -400,7 +400,7 @@ class PatchReport:
     downgraded: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] = field(default_factory=list)
     #: What the job has done about a broken guest; null if it had no need.
     remedies: Remedies | None = None
-    #: The versions that the pin file keeps from the target's own apt, as ``name=version``; null if none was read.
+    #: The versions that are pinned on the target, as ``name=version``; null if none was read.
     pins: Annotated[list[Name], MaxLen(MAX_PINS)] | None = None
     #: The names and patterns of the admin's holds in the pin file, each with whether apt obeys it.
     pinned_holds: Annotated[dict[Name, bool], MaxLen(MAX_PINS)] = field(default_factory=dict)

@@ -1,4 +1,4 @@
-"""Pins, which keep harmful versions and held packages from a target's own apt.
+"""Pins, which keep harmful versions and held packages from a target's own updates.
 
 Orders and reports write the pin of a version as ``name=version``, and that of a hold as its name or pattern.
 """
@@ -14,8 +14,11 @@ from nanny_ops.protocol.order import OUTPUT_CAP
 
 #: It keeps the name that it had when it served only downgrades, since guests have such files.
 PIN_FILE = "/etc/apt/preferences.d/00-nanny-ops-downgrades"
+#: The record of ``patch_scripts/recorded_pins.sh``, which dnf, zypper and apk have instead.
+PIN_RECORD = "/var/lib/nanny-ops-pins"
+BY_HAND = f"delete {PIN_FILE} there; without apt, run 'sh {PIN_RECORD}'"
 MAX_PINS = 1000
-_EXACT = re.compile(r"[a-z0-9][a-z0-9+.-]{0,119}(:[a-z0-9-]{1,16})?=[0-9][A-Za-z0-9.+:~-]{0,99}")
+_EXACT = re.compile(r"[A-Za-z0-9][A-Za-z0-9+._-]{0,119}(:[a-z0-9-]{1,16})?=[0-9][A-Za-z0-9._+:~^-]{0,99}")
 _PATTERN = re.compile(r"[A-Za-z0-9*?][A-Za-z0-9*?+._:-]{0,254}")
 _HOLD = re.compile(rf"hold ({_PATTERN.pattern}) (pinned|unpinned)")
 
@@ -36,7 +39,7 @@ def as_pin(name: str, version: str) -> str:
 
 
 def is_exact(pin: str) -> bool:
-    """Return whether a text names one version of one Debian package; apt would also take patterns."""
+    """Return whether a text names one version of one package; a package manager would also take patterns."""
     return _EXACT.fullmatch(pin) is not None
 
 
@@ -58,6 +61,6 @@ def from_output(output: str) -> list[str]:
 
 
 def holds_from_output(output: str) -> dict[str, bool]:
-    """Return the holds in such an output, each with whether apt obeys it."""
+    """Return the holds in such an output, each with whether the package manager obeys it."""
     found = [match for line in output.splitlines() if (match := _HOLD.fullmatch(line))]
     return {match[1]: match[2] == "pinned" for match in found[:MAX_PINS]}

@@ -154,6 +154,7 @@ SHARDS = (
         ),
         repeats=("tests/integration/downgrades/",),
     ),
+    Shard("other-downgrades", files=("tests/integration/downgrades/managers/",), processes=2),
     Shard(
         "regressions",
         files=(*_tests("machines", "regression_check"), "tests/unit/machine/procedure/health/test_log_reading.py"),

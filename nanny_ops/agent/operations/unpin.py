@@ -1,4 +1,4 @@
-"""Updates of apt pins without a patch."""
+"""Updates of pins without a patch."""
 
 from dataclasses import replace
 from typing import ClassVar

@@ -160,7 +160,7 @@ def require_downgrades(
 
 
 def allows_downgrades(tx: Tx, agent: Agent, vmid: int | None) -> bool:
-    """Return whether the last reported policy allows downgrades of a target, and with them new apt pins."""
+    """Return whether the last reported policy allows downgrades of a target, and with them new pins."""
     reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
     return vmid is not None if reported is None else not refuses_downgrade(_restored(reported), _target(vmid))
 

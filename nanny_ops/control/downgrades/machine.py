@@ -59,6 +59,11 @@ class Machine:
         is_host = self.target.vmid is None
         return downgrade.refusal(name, updates, now, allow_vendor=allow_vendor, manager=manager, is_host=is_host)
 
+    def manager(self, tx: Tx) -> str:
+        """Return its package manager; apt until a check has reported another."""
+        installed = recent_updates.inventory(tx, self.status)
+        return (installed and installed.manager) or "apt"
+
     def refreshed(self, tx: Tx) -> "Machine":
         """Return the target with the patch status that this transaction has written since."""
         return replace(self, status=patch_status_store.find(tx, *self.place))

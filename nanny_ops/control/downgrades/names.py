@@ -40,7 +40,7 @@ class Named:
 def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) -> Named:
     """Return what the names stand for. Raises Conflict if one of them cannot be downgraded."""
     installed = recent_updates.inventory(tx, machine.status)
-    names, warnings = [], []
+    names, warnings, manager = [], [], machine.manager(tx)
     for entry in request.packages:
         name, _, version = entry.partition("=")
         if not _versions(installed, name):
@@ -62,9 +62,8 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
             warnings += _of_other_version(tx, machine, name, version, present)
             continue
         meant = name if is_recent or present else _other_than_package(machine, name)
-        manager = installed.manager if installed and installed.manager else "apt"
         refusal = machine.refusal(meant, machine.updates, now, allow_vendor=request.allow_vendor, manager=manager)
-        if refusal and refusal.code == "unknown" and not present:
+        if refusal and refusal.code == "unknown" and (name == KERNEL or not present):
             raise Conflict(_unknown(machine, name), package=name, refusal=refusal.code)
         if refusal:
             raise Conflict(refusal.text, package=name, refusal=refusal.code)

@@ -18,6 +18,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
+from nanny_ops.patch_scripts.distribution import SERVED, WITH_DOWNGRADES
 from nanny_ops.protocol.agents.policy import how_to_allow
 from nanny_ops.protocol.agents.restart import DATABASE
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
@@ -61,8 +62,11 @@ def options_of(patch: StoredOrder | None, *, is_guest: bool) -> PatchOptions:
 
 def require_search_steps(tx: Tx, machine: Machine) -> None:
     """Raise Conflict if a node pins a version of the script that cannot run the steps of a search."""
-    # Only the script for apt downgrades packages.
-    script = scripts.among(tx, scripts.for_families(tx, ["debian"]), policies.pinned_scripts(tx, machine.agent))
+    if (manager := machine.manager(tx)) not in WITH_DOWNGRADES:  # only its images can be searched
+        return
+    script = scripts.among(
+        tx, scripts.for_families(tx, SERVED[manager][:1]), policies.pinned_scripts(tx, machine.agent)
+    )
     if not script_support.declares(script, script_support.DOWNGRADE_STEP):
         newer = scripts.replacement_of(script)
         raise Conflict(

@@ -74,7 +74,7 @@ KINDS: dict[str, str] = {
     "update.ended": "the update of an agent has ended; outcome, agent and id",
     "prune.ended": "a removal of snapshots has ended; outcome, target, agent and id",
     "restart.ended": "a restart of services has ended; outcome, target, agent and id",
-    "unpin.ended": "an update of apt pins has ended; outcome, target, agent and id",
+    "unpin.ended": "an update of pins has ended; outcome, target, agent and id",
     "rollback.ended": "a rollback that a user requested has ended; outcome, target, agent and id",
     "drain.ended": "a step of a node's maintenance has ended; outcome, agent and id",
     "readiness.ended": "a readiness check for a release upgrade has ended; outcome, target, agent and id",

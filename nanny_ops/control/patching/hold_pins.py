@@ -1,4 +1,4 @@
-"""Which holds of users are to be pinned in the own apt of which targets, and where they are pinned.
+"""Which holds of users are to be pinned in the package manager of which targets, and where they are pinned.
 
 The pin of a hold also keeps future security updates from unattended-upgrades. So only an admin's hold gets one, and
 only where the node's policy allows new pins.
@@ -23,10 +23,10 @@ from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.failure import pinning, skips
 from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
-from nanny_ops.patch_scripts.distribution import script_for
+from nanny_ops.patch_scripts.distribution import WITH_DOWNGRADES, script_for
 from nanny_ops.protocol.package_name import is_for_package_manager
 
-ONLY_BY_ADMINS = "The hold is not pinned in apt, so unattended-upgrades ignores it. To pin it, have an admin add it."
+ONLY_BY_ADMINS = "The hold is not pinned, so updates outside nanny-ops ignore it. To pin it, have an admin add it."
 
 
 @dataclass(frozen=True)
@@ -77,7 +77,7 @@ def wanted_at(tx: Tx, agent: Agent, guest: Guest | GuestSummary | None, place: T
 
 
 def coverage(tx: Tx, row: HeldPackage) -> tuple[list[str], list[str]]:
-    """Return the names of the targets of a hold whose own apt was last seen to obey it, and those of the others."""
+    """Return the names of the targets of a hold that were last seen to obey it, and those of the others."""
     if not is_for_package_manager(row.package):
         return [], []
     under = _under(tx, row)
@@ -108,7 +108,9 @@ def _under(tx: Tx, row: HeldPackage) -> list[Subject]:
 
 
 def _takes_pins(tx: Tx, agent: Agent, guest: Guest | GuestSummary | None, system: str) -> bool:
-    return script_for([system])[0] == "apt" and policies.allows_downgrades(tx, agent, guest.vmid if guest else None)
+    return script_for([system])[0] in WITH_DOWNGRADES and policies.allows_downgrades(
+        tx, agent, guest.vmid if guest else None
+    )
 
 
 def _objects(agent: Agent | None, guest: Guest | GuestSummary | None) -> dict[str, set[str]]:

@@ -1,4 +1,4 @@
-"""Orders that pin the holds of admins in apt, and remove the pins that have ended; neither waits for a patch."""
+"""Orders that pin the holds of admins, and remove the pins that have ended; neither waits for a patch."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
@@ -26,7 +26,7 @@ from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import AckAnswer, Outcome
 from nanny_ops.protocol.order import Order, OrderResult
-from nanny_ops.protocol.pins import PIN_FILE, UnpinRequest, from_output, holds_from_output
+from nanny_ops.protocol.pins import BY_HAND, UnpinRequest, from_output, holds_from_output
 from nanny_ops.protocol.text.plural import first_of
 
 #: The author of the orders that the control plane places by itself.
@@ -146,12 +146,12 @@ def remove_now(tx: Tx, team_id: str, places: Collection[TargetId], now: datetime
                 staying.setdefault(placed, []).append(target.name)
             else:
                 ordered.append(target.name)
-    sentences = [f"The obsolete apt pins are being removed from {join_names(ordered)}."] if ordered else []
+    sentences = [f"The obsolete pins are being removed from {join_names(ordered)}."] if ordered else []
     for obstacle, names in staying.items():
-        sentences.append(f"The obsolete apt pins stay on {join_names(names)} for now. {obstacle}")
+        sentences.append(f"The obsolete pins stay on {join_names(names)} for now. {obstacle}")
     if staying:
         sentences.append("nanny-ops removes these pins automatically as soon as that is possible.")
-        sentences.append(f"To remove all pins by hand, delete {PIN_FILE} there.")
+        sentences.append(f"To remove all pins by hand, {BY_HAND}.")
     return " ".join(sentences)
 
 
@@ -162,7 +162,7 @@ def after_exclusion(tx: Tx, guest: Guest, now: datetime) -> str:
         return ""
     held = pinning.held(tx, guest.team_id, place)
     others = first_of([pin for pin in seen if pin not in held], NAMED)
-    sentences = [f"Pinned in its apt without a hold: {others}."] if others else []
+    sentences = [f"Pinned without a hold: {others}."] if others else []
     sentences.append(remove_now(tx, guest.team_id, [place], now))
     if held:
         named = naming.in_command(tx, guest.team_id, *place)

@@ -41,7 +41,7 @@ HOLDS = "/console/holds"
 _SparedTargets = dict[tuple[Version, str, bool], dict[TargetId, str]]
 
 
-_ONLY_OURS = "nanny-ops skips the update, but apt upgrade or unattended-upgrades can still install it"
+_ONLY_OURS = "nanny-ops skips the update, but a manual or automatic upgrade can still install it"
 
 
 @dataclass(frozen=True)

@@ -42,8 +42,7 @@ def report_of(tx: Tx, orders: TargetOrders) -> PatchReport:
             name=one.name, old_version=one.old_version, version=one.version, security=one.security, why=LEFT
         )
         for update in _still_downgraded(tx, orders)
-        for one in update.packages
-        if one.is_upgrade
+        for one in update.updated
     ]
     report = replace(report, left=[*(one for one in report.left if one.why != LEFT), *left])
     return replace(report, reboot_required=True) if search and search.needs_reboot else report
@@ -56,8 +55,8 @@ def changes(tx: Tx, orders: TargetOrders) -> list[PackageChange]:
     found += [
         PackageChange(name=one.name, old_version=one.old_version, version=one.version, security=one.security)
         for update in _report(tx, orders.patch).downgraded
-        for one in update.packages
-        if one.is_upgrade and one.name not in known
+        for one in update.updated
+        if one.name not in known
     ]
     return [one for one in found if not any(update.has(one.name) for update in still)]
 

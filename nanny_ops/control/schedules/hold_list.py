@@ -131,8 +131,8 @@ def _release(tx: Tx, suspect: HeldSuspect, now: datetime, target_id: str, *, wit
 def _end_pins(tx: Tx, team_id: str, places: set[TargetId], held_siblings: list[str], now: datetime) -> str:
     """Order the removal of a released version's pins, and return sentences on what happens to them."""
     if held_siblings:  # the node pins the packages of one source together
-        return f"Its pin in apt stays until the rest of its source package is released: {join_names(held_siblings)}."
-    stays = "Its pin in apt stays, since another hold or an unfinished search needs it."
+        return f"Its pin stays until the rest of its source package is released: {join_names(held_siblings)}."
+    stays = "Its pin stays, since another hold or an unfinished search needs it."
     return unpin.remove_now(tx, team_id, places, now) or stays
 
 

@@ -59,7 +59,8 @@ class Progress:
 def debootstrap(root: Path, suite: str, mirror: str, packages: tuple[str, ...] = ()) -> None:
     """Fill ``root`` with a minimal Debian and ``packages`` from a mirror, and log the progress. Raises MachineError."""
     include = [f"--include={','.join(packages)}"] if packages else []
-    argv = ["debootstrap", "--variant=minbase", *include, suite, str(root), mirror]
+    # All releases of Debian share the script of sid, and debootstrap does not know those after its own.
+    argv = ["debootstrap", "--variant=minbase", *include, suite, str(root), mirror, "sid"]
     with tempfile.TemporaryDirectory(prefix="nanny-debootstrap-") as place:
         output, errors = Path(place) / "output", Path(place) / "errors"
         progress = Progress(f"Debian {suite}", output)

@@ -269,7 +269,7 @@ class ScriptJob:
     client: ClientCheck | None = None
     #: Of a dry run: the comparison of its target with the days before its recent patches.
     regression_check: RegressionPlan | None = None
-    #: Of a patch: what the target's own apt is to leave out afterwards; None leaves its pins alone.
+    #: Of a patch: what the target's own package manager is to leave out afterwards; None leaves its pins alone.
     pins: PinPlan | None = None
 
 

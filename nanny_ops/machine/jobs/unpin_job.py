@@ -10,7 +10,6 @@ from nanny_ops.machine.procedure.pins.pin_file import Content
 from nanny_ops.machine.procedure.pins.record import Record
 from nanny_ops.machine.procedure.target_query import Commands
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.pins import PIN_FILE
 from nanny_ops.protocol.text.plural import first_of
 
 #: Pins that a result names.
@@ -24,7 +23,7 @@ def unpin(jobs_dir: Path, job: UnpinJob, target: Commands) -> JobResult:
     try:
         pins, holds = pin_file.write(target, content, warnings.append)
     except MachineError as error:
-        return JobResult(outcome=Outcome.SCRIPT_FAILED.value, reason=f"{PIN_FILE} was not changed: {error.message}")
+        return JobResult(outcome=Outcome.SCRIPT_FAILED.value, reason=f"The pins were not changed: {error.message}")
     with suppress(OSError):  # the next update check stores them too
         Record(jobs_dir, job.vmid).note_seen([*pins, *holds])
     lists = {

@@ -28,9 +28,9 @@ kind               further keys
 ``saved``          name, source, old_version, version, origin and sha256 of a package that is saved for a downgrade
 ``not_saved``      the same with why in place of sha256
 ``saved_file``     name and old_version of a saved package that is still there; installed: its version now
-``pin_file``       no further keys: the target has the file of ``patch_scripts/apt_pins.sh``
-``pinned``         name and version of a pin in that file, which the target's own apt obeys
-``hold``           pattern of a hold in that file; state: pinned if the target's own apt obeys it, else unpinned
+``pin_file``       no further keys: the target has pins of ``patch_scripts/pins.sh``
+``pinned``         name and version of a pin, which the target's own package manager obeys
+``hold``           pattern of a hold among them; state: pinned if the package manager obeys it, else unpinned
 ``offered``        name and version of each update of a package that has several
 ``refused``        text that says why a downgrade has changed nothing
 ``docker``         no further keys: a Docker engine runs, so the agent lists its projects
@@ -83,7 +83,7 @@ _FOR_THE_JOB = (
 )  # fmt: skip
 #: Maximum number of failed packages, and of lines for each.
 MAX_FAILED, MAX_LINES = 5, 40
-_OF_DPKG = re.compile(r"([A-Za-z0-9][A-Za-z0-9.+:~-]*)?")
+_NAME_OR_VERSION = re.compile(r"([A-Za-z0-9][A-Za-z0-9._+:~^-]*)?")
 
 
 @dataclass
@@ -311,7 +311,7 @@ def _saved(notes: Notes, record: Record) -> None:
     name, source, old, new, sha256 = words = [
         _text(record, key, NAME) for key in ("name", "source", "old_version", "version", "sha256")
     ]
-    if not (name and source and (old or new) and all(map(_OF_DPKG.fullmatch, words))):  # they become arguments
+    if not (name and source and (old or new) and all(map(_NAME_OR_VERSION.fullmatch, words))):  # they become arguments
         return
     package = ReplacedPackage(
         name=name,

@@ -25,7 +25,7 @@ MIN_BOOT_MIB, MIN_BOOT_INODES = {"/boot": 16, "/boot/efi": 5}, 20
 SECONDS = 30
 #: The file in the guest from which ``room.sh`` takes the free KiB of the guest's storage.
 STORAGE_FREE = "/run/nanny-ops-storage-free"
-#: The folder of saved packages. Their room counts as free, since ``apt_saved.sh`` removes them if a patch needs it.
+#: The folder of saved packages. Their room counts as free, since ``saved.sh`` removes them if a patch needs it.
 SAVED_PACKAGES = "/var/cache/nanny-saved-packages"
 #: Reads everything in one call, since each call into a container takes almost a second: blocks, inodes, mounts, and
 #: whether a package manager's hook remounts read-only file systems, or a tool replaces the whole root. It also

@@ -1,4 +1,4 @@
-"""Ask a target's own apt what the next release would change, with private sources and indexes."""
+"""Ask a target's own package manager what the next release would change, with private sources and indexes."""
 
 from collections.abc import Collection
 from dataclasses import dataclass, field

@@ -257,7 +257,7 @@ def _repair(facts: Facts, patch: OrderFacts, *, is_rolled_back: bool) -> Repair 
 
 def _downgraded(*reports: PatchReport) -> Iterator[DowngradedUpdate]:
     for update in {one.source: one for report in reports for one in report.downgraded}.values():
-        if first := next((one for one in update.packages if one.is_upgrade), next(iter(update.packages), None)):
+        if first := next((one for one in update.updated), next(iter(update.packages), None)):
             yield DowngradedUpdate(source=update.source, version=first.version, old_version=first.old_version)
 
 

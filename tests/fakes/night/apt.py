@@ -85,7 +85,7 @@ class Apt:
         self._finish(self.changed)
 
     async def _downgrade(self) -> None:
-        """Do what ``apt_downgrade.sh`` does; with the versions swapped, that installs an update again."""
+        """Do what ``downgrade.sh`` does; with the versions swapped, that installs an update again."""
         disk = self.guest.disk
         asked = {name: (plain(now), plain(to)) for name, now, to, _ in (e.split("=") for e in self._list("downgrade"))}
         plan = [name for name, (_, to) in asked.items() if disk.versions.get(name, "") != to or name in disk.unfinished]

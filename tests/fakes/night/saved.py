@@ -1,4 +1,4 @@
-"""The versions and saved packages of a simulated guest, as ``apt_save.sh`` and the node's queries see them."""
+"""The versions and saved packages of a simulated guest, as ``save.sh`` and the node's queries see them."""
 
 import hashlib
 import zlib

@@ -15,8 +15,8 @@ INSTALLED = "install ok installed"
 #: The state that ``apt.sh`` sets up. These parts only read dpkg's database; ``settle`` and ``attempt`` would write it.
 SETUP = f"""
 folder=$work; . "{FOLDER}/common.sh"; trap - EXIT; work=$folder root=$folder; cd "$work"
-for part in room apt_get apt_cause apt_cache apt_state apt_plan apt_repack apt_saved apt_save apt_downgrade \
-    apt_pins apt_stop; do
+for part in room apt_get apt_cause apt_cache apt_state apt_plan apt_repack saved save downgrade pins apt_save \
+    apt_downgrade apt_pins apt_stop; do
     . "{FOLDER}/$part.sh"
 done
 eval "$(grep -e ^kernels= -e ^name_pattern= "{FOLDER}/apt.sh")"

@@ -41,7 +41,7 @@ from nanny_ops.protocol.text.clock import now, stamp
 SUBJECT = attrgetter("team_id", "package", "version", "scope", "tag", "agent_id", "guest_id")
 PLACE = attrgetter("scope", "tag", "agent_id", "guest_id")
 BEING_PINNED = (
-    "It is being pinned in apt, so that unattended-upgrades obeys it too; 'nanny-ops hold list' shows the progress."
+    "It is being pinned, so that updates outside nanny-ops obey it too; 'nanny-ops hold list' shows the progress."
 )
 
 

@@ -19,6 +19,7 @@ from nanny_ops.control.patching.failure import (
 )
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import probe_text
@@ -92,6 +93,8 @@ def _scope(
     }
     found = downgrade_search.scope(machine.updates, held, now, allow_vendor=request.allow_vendor, excluded=excluded)
     left_out = {source: why for source, why in found.left_out.items() if source in chosen}
+    if not found.tried and (unsupported := downgrade.refusal_of_manager(machine.manager(tx))):
+        raise Conflict(unsupported.text, refusal=unsupported.code)
     if not found.tried:
         skipped = f" Skipped: {texts.skipped(left_out)}." if left_out else ""
         raise Conflict(

@@ -186,7 +186,11 @@ def unreliable(machine: Machine) -> ResultRecord:
 
 def undecided(machine: Machine, search: SearchProgress, sources: Collection[str]) -> ResultRecord:
     """Return why the search could not finish, and the updates to which it narrowed the failure."""
-    notes = ["apt refused some steps, so the search could not test each update separately"] if search.refused else []
+    notes = (
+        ["the package manager refused some steps, so the search could not test each update separately"]
+        if search.refused
+        else []
+    )
     if search.why_unclear or any(one.result == "unclear" for one in search.steps):
         notes.append(f"the test gave no clear result{f': {search.why_unclear}' if search.why_unclear else ''}")
     record = result_record.of(_NO_RESULT, status=_last_known(search), note=notes)
@@ -250,7 +254,7 @@ def _still_downgraded(
     command = downgrade_offer.reinstall_command(named, progress.on_trial, is_excluded=is_excluded)
     headline = f"{record.headline}; {counted(len(sources), 'update')} {state}"
     left = result_record.of(
-        f"{headline}; dpkg was interrupted" if search.unfinished else headline,
+        f"{headline}; the installation was interrupted" if search.unfinished else headline,
         failure=_interrupted(search),
         downgraded=f"{state}: {', '.join(sources)}",
         pending=facts.missing_fixes(progress, progress.on_trial, "until you install the update again"),
@@ -261,7 +265,7 @@ def _still_downgraded(
 
 
 def _interrupted(search: SearchProgress) -> str:
-    return search.unfinished and f"dpkg was interrupted, and has not finished {search.unfinished}"
+    return search.unfinished and f"the package manager was interrupted, and has not finished {search.unfinished}"
 
 
 def _repair(named: str, *, is_excluded: bool) -> str:

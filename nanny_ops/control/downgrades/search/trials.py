@@ -80,7 +80,9 @@ class Trials:
             return True
         problem = symptoms.unread_probe(run.tx, check, progress.symptoms)
         # The health check comes before the script, which also fails for a repository that is down.
-        is_judged = bool(run.spec.repaired_by) and states[symptoms.HEALTH] != "unknown" and symptoms.was_seen(run.tx, check)
+        is_judged = (
+            bool(run.spec.repaired_by) and states[symptoms.HEALTH] != "unknown" and symptoms.was_seen(run.tx, check)
+        )
         if not is_judged and check.outcome not in (*GOOD, Outcome.PARTIAL):
             problem, states = f"the test did not finish. {check.reason}".strip(), dict.fromkeys(states, "unknown")
         can_wait = not problem and run.now < search.testing_since + failures.PATIENCE

@@ -50,7 +50,7 @@ async def create_package_exception(
 ) -> PackageException:
     """Hold a package back in all future tasks and those that have not started. Needs the role operator.
 
-    The hold of an admin is also pinned in the own apt of its targets.
+    The hold of an admin is also pinned in the package manager of its targets.
     """
     now = control.clock()
     row, new = await control.database.write(lambda tx: hold_admin.add(tx, person, body, now))

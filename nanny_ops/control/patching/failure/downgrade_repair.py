@@ -35,7 +35,7 @@ def packages(tx: Tx, patch: StoredOrder, repair: Repair) -> list[ReplacedPackage
     sources = {one.source for one in repair.downgraded}
     reports = [restored(patch_store.report_of(tx, key) or {}) for key in dict.fromkeys((patch.id, repair.task_id))]
     updates = [update for report in reports for update in report.downgraded if update.source in sources]
-    return [one for update in updates for one in update.packages if one.is_upgrade]
+    return [one for update in updates for one in update.updated]
 
 
 def held(tx: Tx, patch: StoredOrder, repair: Repair) -> list[Version]:

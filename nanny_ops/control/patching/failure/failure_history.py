@@ -620,7 +620,7 @@ def _after_downgrade(
     """
     reports, ended_at = _reports(tx, patch, looks), patch.finished_at or patch.created_at
     updates = [update for report in reports for update in report.downgraded]
-    upgrades = [[(one.name, one.version) for one in update.packages if one.is_upgrade] for update in updates]
+    upgrades = [[(one.name, one.version) for one in update.updated] for update in updates]
     versions = [version for some in upgrades for version in some]
     if len({update.source for update in updates}) > 1:
         table = own.versions.blaming(versions, "candidate").undoing(versions, "downgrade", is_local=True)

@@ -1,4 +1,4 @@
-"""The security updates that a pin keeps from a target's own apt, although they are not confirmed as faulty.
+"""The security updates that a pin keeps from a target's own package manager, although they are not confirmed as faulty.
 
 Results, messages and run reports all get their sentences here.
 """
@@ -28,7 +28,7 @@ class PinnedFixes:
 
 def fact(targets: str, updates: str) -> str:
     """Return the statement on some targets and their pinned updates, without a full stop."""
-    return f"Security updates pinned in apt on {targets}, and not confirmed as faulty: {updates}"
+    return f"Security updates pinned on {targets}, and not confirmed as faulty: {updates}"
 
 
 def of_team(tx: Tx, team_id: str) -> list[PinnedFixes]:

@@ -1,4 +1,4 @@
-"""Which versions are pinned in a target's own apt, when those pins end, and which pins were last seen there."""
+"""Which versions are pinned on a target, when those pins end, and which pins were last seen there."""
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace

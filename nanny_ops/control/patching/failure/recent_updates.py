@@ -74,7 +74,7 @@ def read_ahead(tx: Tx, team_id: str, places: Collection[TargetId]) -> None:
 
 def versions_of(*updates: RecentUpdate) -> list[Version]:
     """Return the versions that some updates have installed."""
-    return [(one.name, one.version) for update in updates for one in update.packages if one.is_upgrade]
+    return [(one.name, one.version) for update in updates for one in update.updated]
 
 
 def inventory(tx: Tx, status: PatchStatus | None) -> PackageSet | None:

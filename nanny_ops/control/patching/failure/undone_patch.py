@@ -137,8 +137,7 @@ def after_downgrade(tx: Tx, order: StoredOrder, report: PatchReport | None, now:
     changes = [
         PackageChange(name=one.name, version=one.version, old_version=one.old_version, security=one.security)
         for update in report.downgraded
-        for one in update.packages
-        if one.is_upgrade
+        for one in update.updated
     ]
     versions = _versions(changes)
     patches = _recent(_status(tx, order), now)

@@ -15,7 +15,7 @@ from nanny_ops.control.patching.failure import failed_versions, held_suspects, p
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import package_store, pin_store
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.protocol.pins import PIN_FILE, as_pin
+from nanny_ops.protocol.pins import BY_HAND, as_pin
 
 ENDS_WITH_OTHER_HOLD = "These pins end with the hold of a related package; see 'nanny-ops hold list'."
 
@@ -51,7 +51,7 @@ def describe(found: Sequence[UnheldPins]) -> str:
         return ""
     packages = join_names(sorted({name for one in found for name in one.packages}))
     names = join_names([one.target.name for one in found])
-    return f"Still pinned on {names} by nanny-ops, and so skipped by apt: {packages}. {found[0].remedy}"
+    return f"Still pinned on {names} by nanny-ops, and so skipped by its own updates: {packages}. {found[0].remedy}"
 
 
 def targets_with_pins(tx: Tx, team_id: str) -> list[Candidate]:
@@ -75,10 +75,10 @@ def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
         return ENDS_WITH_OTHER_HOLD
     named = naming.of_target(tx, team_id, target.place, target.name)
     if target.agent is None or not capability.is_current(target.agent):
-        return f"To remove the pins from {target.name}, run 'nanny-ops patch {named}', or delete {PIN_FILE} there."
+        return f"To remove the pins from {target.name}, run 'nanny-ops patch {named}', or {BY_HAND}."
     where = f"--guest {named}" if target.guest else target.name
     step = f"run 'nanny-ops task run unpin {where} --watch'"
-    return f"Optional: to let apt install these updates on {target.name} now, {step}. Held versions stay pinned."
+    return f"Optional: to let {target.name} install these updates now, {step}. Held versions stay pinned."
 
 
 def _packages(tx: Tx, team_id: str) -> dict[TargetId, list[str]]:

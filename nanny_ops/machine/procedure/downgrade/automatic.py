@@ -142,8 +142,7 @@ def amended(context: JobContext, patch: note.Notes) -> note.Notes:
             name=one.name, old_version=one.old_version, version=one.version, why=downgrade.LEFT, security=one.security
         )
         for update in context.journal.facts.downgraded
-        for one in update.packages
-        if one.is_upgrade
+        for one in update.updated
     ]
     names = {one.name for one in held}
     return replace(
@@ -349,7 +348,7 @@ def _renew_baseline(context: JobContext) -> None:
 def _suspects(context: JobContext, *, is_repaired: bool) -> list[Suspect]:
     """Return the downgraded packages after a repair, the likeliest first; else the suspects of the patch."""
     first = _first(context).suspects
-    packages = [one for update in context.journal.facts.downgraded for one in update.packages if one.is_upgrade]
+    packages = [one for update in context.journal.facts.downgraded for one in update.updated]
     if not is_repaired:
         return first
     places = {one.name: place for place, one in enumerate(first)}

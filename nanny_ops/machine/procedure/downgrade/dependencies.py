@@ -1,7 +1,12 @@
-"""Add to the node's record which recent updates need each other. That is read once after each patch."""
+"""Add to the node's record which recent updates need each other. That is read once after each patch with apt.
+
+The file and Boolean dependencies of RPM are hard to parse. With the other package managers, a search finds out by
+trying, since their scripts refuse a step that would break a dependency.
+"""
 
 from dataclasses import replace
 
+from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.downgrade import relations, saving
 from nanny_ops.machine.procedure.downgrade.installed import SAVED_PACKAGES
@@ -32,7 +37,8 @@ def remember(context: JobContext, stdout: bytes) -> None:
     if context.plan.downgrade is not None or context.cancelled:
         return
     updates = saving.recent_updates(context, stdout) or []
-    if all(one.needs is not None for one in updates):
+    inventory = note.read(stdout).installed
+    if all(one.needs is not None for one in updates) or (inventory is not None and inventory.manager != "apt"):
         return
     answers = target_query.run_queries(context.target, queries())
     installed, saved = (relations.parse(answer.output) for answer in answers)

@@ -137,10 +137,10 @@ def _choose(context: JobContext, order: Downgrade) -> tuple[list[Entry], list[En
     if has_only_images(context):
         return [], [], Installed({}, set())
     if MARK not in context.job.script:
-        raise _refused("The script of this task cannot downgrade; allow the apt.sh of this agent.")
+        raise _refused("The script of this task cannot downgrade; allow the patch script of this agent.")
     if order.is_search_step and STEP_MARK not in context.job.script:
         raise _refused(
-            "A search needs the apt.sh of this agent or a later one. Allow that script in the node's policy."
+            "A search needs the patch script of this agent or a later one. Allow that script in the node's policy."
         )
     recorded = Record.of(context).read()
     named = [entry for entry in recorded if downgrade.named([entry.update], order.packages)]

@@ -167,7 +167,7 @@ def still_installed(
     for entry in entries:
         now = {one.name: versions.get(one.name, one.version) for one in entry.update.packages}
         packages = [one for one in entry.update.packages if now[one.name] or not one.version]  # an admin removes some
-        has_new = is_unfinished or any(one.is_upgrade and now[one.name] == one.version for one in packages)
+        has_new = is_unfinished or any(now[one.name] == one.version for one in entry.update.updated)
         has_other = any(now[one.name] not in (one.version, one.old_version) for one in packages)
         if packages and has_new and not has_other and taken.isdisjoint(now):
             found.append(replace(entry, update=replace(entry.update, packages=packages)))

@@ -54,7 +54,7 @@ def _recent_updates(context: JobContext, stdout: bytes) -> list[RecentUpdate] | 
         return None
     of_packages, applications = saving.recent_updates(context, stdout), context.journal.facts.applications
     if saving.MARK not in context.job.script and applications is not None and applications.projects:
-        of_packages = []  # only apt saves packages
+        of_packages = []  # this script saves no packages
     if of_packages is None or (of_images := image_saving.recent_updates(context)) is None:
         return None
     return [*of_images, *of_packages][:MAX_UPDATES]

@@ -38,7 +38,7 @@ def options(context: JobContext) -> list[str]:
 
 
 def of_run(context: JobContext, stdout: bytes) -> list[Entry]:
-    """Return the updates that a run has installed, or would; the script saves before it knows what apt will do."""
+    """Return the updates that a run has installed, or would; the script saves before it installs anything."""
     notes = note.read(stdout)
     by_source = defaultdict[str, list[note.Saved]](list)
     for change in packages_or_none(stdout) or ():
@@ -53,7 +53,8 @@ def of_run(context: JobContext, stdout: bytes) -> list[Entry]:
     began = facts.began or clock.stamp(context.now())
     entries, services = [], _ran_before(context)
     for source, members in by_source.items():
-        members.sort(key=lambda one: not one.package.is_upgrade)  # the first one gives the update its versions
+        # The first one gives the update its versions.
+        members.sort(key=lambda one: (not one.package.is_upgrade, not one.package.old_version))
         packages = [one.package for one in members[:MAX_PACKAGES]]
         update = RecentUpdate(source=source, packages=packages, patch_id=context.job.job_id, installed_at=began)
         checksums = {one.package.name: one.sha256 for one in members}

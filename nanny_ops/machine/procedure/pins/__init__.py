@@ -1,1 +1,1 @@
-"""Keep held versions from the own apt of a target; ``patch_scripts/apt_pins.sh`` has the file."""
+"""Keep held versions from the own updates of a target; ``patch_scripts/pins.sh`` writes them."""

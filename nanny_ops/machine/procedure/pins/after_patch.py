@@ -56,7 +56,7 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
     if facts.rolled_back and len(undone) > 1:  # the list of holds has only the suspects among them
         updates = counted(len(undone), "update")
         context.notes.append(
-            f"All {updates} that were undone got a pin, so that apt skips them while the cause is unknown."
+            f"All {updates} that were undone got a pin, so that the guest skips them while the cause is unknown."
         )
     context.journal.note_in_memory(pins=pins)
     record = Record(context.directory.parent, context.job.vmid)

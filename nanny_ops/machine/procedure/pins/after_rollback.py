@@ -18,10 +18,10 @@ from nanny_ops.protocol.text.plural import first_of
 PATIENCE, PAUSE = 120.0, 5.0
 #: Pins that a result names.
 NAMED = 5
-FORBIDDEN = "The node's policy forbids new pins, so apt in the guest may install the rolled-back updates again."
+FORBIDDEN = "The node's policy forbids new pins, so the guest's own updates may install the rolled-back updates again."
 WAS_FORBIDDEN = (
     "The node's policy forbade new pins at the time of the patch, "
-    "so apt in the guest may install the rolled-back updates again."
+    "so the guest's own updates may install the rolled-back updates again."
 )
 
 
@@ -47,7 +47,7 @@ def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pac
         return Settled([], pin_file.failure(error))
     with suppress(OSError):  # the check that follows each rollback stores them too
         record.note_seen(pins)
-    remarks = [f"Pinned in the guest's apt: {first_of(pins, NAMED)}."] if pins else []
+    remarks = [f"Pinned in the guest: {first_of(pins, NAMED)}."] if pins else []
     remarks += warnings
     if not content.add:
         remarks.insert(0, FORBIDDEN if job.forbids_pins else WAS_FORBIDDEN)

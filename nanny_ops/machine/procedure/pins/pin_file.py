@@ -1,4 +1,4 @@
-"""Write the pin file of a target."""
+"""Write the pins of a target, for whichever package manager it has."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.target_query import Commands
-from nanny_ops.patch_scripts.assembled import FOLDER, compact
+from nanny_ops.machine.run import ProcessResult
+from nanny_ops.patch_scripts.assembled import compact, functions
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.pins import MAX_PINS, PIN_FILE, holds_from_output, is_exact, is_pattern
 
@@ -15,16 +16,27 @@ from nanny_ops.protocol.pins import MAX_PINS, PIN_FILE, holds_from_output, is_ex
 SECONDS = 180
 MAX_WARNINGS, MAX_WARNING_LENGTH = 10, 1000
 _WARNING = "warning: "
-#: Sets the variables that the functions otherwise get from ``apt.sh``, and calls them.
-_MAIN = f"""
-export LC_ALL=C
-set -f
+#: The parts of each package manager. One request to a VM has no room for all of them, so that of apt is tried first.
+_PARTS = {
+    "apt": ("apt_pins",),
+    "dnf": ("recorded_pins", "rpm_packages", "dnf_pins"),
+    "zypper": ("recorded_pins", "rpm_packages", "zypper_pins"),
+    "apk": ("recorded_pins", "apk_pins"),
+}
+_OTHER_MANAGER = 77
+#: Sets the variables that the functions otherwise get from ``apt.sh``.
+_OF_APT = f"""
+[ $manager = apt ] || {{ echo $manager; exit {_OTHER_MANAGER}; }}
+downgrade_pins={PurePath(PIN_FILE).name}
 eval "$(apt-config shell native APT::Architecture lists Dir::State::lists/d \
     preference_parts Dir::Etc::preferencesparts/d)"
 : "${{preference_parts:?apt-config does not answer}}"
 dpkg=$(command -v dpkg-query)
 dpkg=${{dpkg%-query}}
-work=$(mktemp -d /var/tmp/nanny-apt.XXXXXXXX) || exit
+"""
+_MAIN = f"""
+set -f
+work=$(mktemp -d /var/tmp/nanny-$manager.XXXXXXXX) || exit
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' HUP INT TERM
 chmod 755 "$work"
@@ -56,7 +68,7 @@ class Content:
 
 
 class Written(NamedTuple):
-    """The pins of versions that apt obeys, and the holds of the file, each with whether apt obeys it."""
+    """The pins of versions that the package manager obeys, and the pinned holds, each with whether it obeys that."""
 
     pins: list[str]
     holds: dict[str, bool]
@@ -68,14 +80,9 @@ def write(target: Commands, content: Content, warn: Callable[[str], None] = lamb
     The result includes the protective pins, which keep a full upgrade from removing packages. ``warn`` gets a message
     about protective pins, about pins that were too dangerous to write, and about pins that could not be checked.
     """
-    argv = ["sh", "-c", _script(), "sh"]
-    room = target.max_arguments - sum(map(len, argv))
-    for argument in content.arguments():
-        room -= len(argument) + 1
-        if room < 0:
-            break
-        argv.append(argument)
-    result = target.command(argv, SECONDS)
+    result = _run(target, content, "apt")
+    if result.exit_code == _OTHER_MANAGER and (manager := result.stdout.decode("utf-8", "replace").strip()) in _PARTS:
+        result = _run(target, content, manager)
     if result.exit_code != 0 or result.timed_out:
         raise MachineError(plain(result.stderr.decode("utf-8", "replace").strip()[-200:]) or "It gave no answer.")
     lines = result.stdout.decode("utf-8", "replace").splitlines()
@@ -85,11 +92,19 @@ def write(target: Commands, content: Content, warn: Callable[[str], None] = lamb
     return Written(pins, holds_from_output("\n".join(lines)))
 
 
-def _script() -> str:
-    functions = (FOLDER / "apt_pins.sh").read_text("ascii").partition("# --- for patch scripts only")[0]
-    return compact(f"downgrade_pins={PurePath(PIN_FILE).name}\n{functions}{_MAIN}")
+def _run(target: Commands, content: Content, manager: str) -> ProcessResult:
+    settings = compact(_OF_APT) if manager == "apt" else ""
+    script = "\n".join(["export LC_ALL=C", functions("manager", "pins", *_PARTS[manager]), settings, compact(_MAIN)])
+    argv = ["sh", "-c", script, "sh"]
+    room = target.max_arguments - sum(map(len, argv))
+    for argument in content.arguments():
+        room -= len(argument) + 1
+        if room < 0:
+            break
+        argv.append(argument)
+    return target.command(argv, SECONDS)
 
 
 def failure(error: MachineError) -> str:
-    """Return the sentence on a file that was not written."""
-    return f"{PIN_FILE} was not written, so the system's own updates do not follow the holds: {error.message}"
+    """Return the sentence on pins that were not written."""
+    return f"The pins were not written, so the system's own updates do not follow the holds: {error.message}"

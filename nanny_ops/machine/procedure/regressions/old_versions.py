@@ -1,4 +1,4 @@
-"""Whether a target's own apt can take a foreign update back; nobody has saved its packages."""
+"""Whether a target's own package manager can take a foreign update back; nobody has saved its packages."""
 
 from contextlib import suppress
 from dataclasses import replace

@@ -294,7 +294,7 @@ def test_a_new_hold_says_that_it_is_being_pinned_only_where_it_is(run: Run, flee
     status = patch_status_store.PatchStatus("c1", "lxc:100", TEAM, now, "patch-0", "a1", now, "", body)
     control.database.write_now(lambda tx: patch_status_store.put(tx, status))
     assert "being pinned in apt" in run("hold add nginx --guest web1 --reason frozen").stderr
-    assert "only nanny-ops (apt pin pending)" in run("hold list --wide").stdout
+    assert "only nanny-ops (pin pending)" in run("hold list --wide").stdout
 
 
 def test_a_template_is_listed_as_a_template(run: Run) -> None:

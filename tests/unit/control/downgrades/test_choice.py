@@ -60,7 +60,7 @@ def test_a_name_is_skipped_if_it_has_another_version_or_is_downgraded_already(
         ("vim:i386", "apt", "No patch of the last"),
         ("tsl", "apt", "Did you mean tls"),
         ("redis:7", "apt", "older tag"),
-        ("tls", "dnf", "dnf downgrade"),
+        ("tls", "pacman", "Arch Linux supports no partial upgrade"),
         ("libc:i386", "apt", "is not saved"),
     ],
 )

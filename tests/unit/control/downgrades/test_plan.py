@@ -71,9 +71,9 @@ def test_without_a_symptom_the_updates_that_services_use_come_first(node: Node, 
         ({}, {"packages": ["ca-certificates"]}, "update-ca-certificates"),
         ({}, {"packages": ["redis:7"]}, "older tag"),
         ({}, {"search": True}, "--probe"),
-        ({"manager": "dnf"}, {"packages": ["nginx"]}, "dnf downgrade"),
+        ({"manager": "pacman"}, {"packages": ["nginx"]}, "no partial upgrade"),
         ({"replaced": {}}, {"packages": ["nginx"]}, "--allow-vendor"),
-        ({"replaced": {"not_saved": "no_room"}}, {"packages": ["nginx"]}, "apt-cache madison"),
+        ({"replaced": {"not_saved": "no_room"}}, {"packages": ["nginx"]}, "if a repository still has one"),
     ],
 )
 def test_a_refusal_says_what_to_do_instead(node: Node, facts: dict[str, Any], request_: Any, advice: str) -> None:

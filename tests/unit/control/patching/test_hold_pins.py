@@ -25,7 +25,7 @@ from tests.unit.control.schedules.site import DAY
 
 pytestmark = pytest.mark.safeguard
 CART = {"cart": True}
-PENDING = "only nanny-ops (apt pin pending)"
+PENDING = "only nanny-ops (pin pending)"
 
 
 @pytest.fixture
@@ -53,10 +53,10 @@ def binds(sim: PackagedFleet, key: str) -> str:
 def test_a_hold_is_pinned_once_on_its_targets_until_it_is_released(sim: PackagedFleet) -> None:
     key = add(sim, scope="group", tag="web")
     assert binds(sim, key) == PENDING
-    assert (swept(sim), binds(sim, key)) == ([CART, {}], "apt too")
+    assert (swept(sim), binds(sim, key)) == ([CART, {}], "the system too")
     sim.check()
     sim.order("shop")
-    assert (swept(sim), sim.begun("unpin"), binds(sim, key)) == ([CART, {}], ["shop"], "apt too")
+    assert (swept(sim), sim.begun("unpin"), binds(sim, key)) == ([CART, {}], ["shop"], "the system too")
     sim.call(hold_admin.remove, key)
     assert swept(sim) == [{}, {}]
     assert sim.database.read_now(pin_store.teams) == []
@@ -64,7 +64,7 @@ def test_a_hold_is_pinned_once_on_its_targets_until_it_is_released(sim: Packaged
 
 def test_the_pin_of_the_last_hold_ends_at_its_expiry_and_nodes_get_none(sim: PackagedFleet) -> None:
     key = add(sim, expires_at=stamp(sim.now + timedelta(days=1)))
-    assert (swept(sim), binds(sim, key)) == ([CART, CART], "apt too, but only nanny-ops on pve1, pve2")
+    assert (swept(sim), binds(sim, key)) == ([CART, CART], "the system too, but only nanny-ops on pve1, pve2")
     sim.run(DAY)
     assert swept(sim) == [{}, {}]
 

@@ -40,7 +40,7 @@ from tests.fakes.simulated_fleet import PERSON, TEAM
 from tests.unit.control.schedules.site import DAY
 
 BOTH = ["cart=2", "libssl=2"]
-FIX = "Security updates pinned in apt on shop, and not confirmed as faulty: libssl 2"
+FIX = "Security updates pinned on shop, and not confirmed as faulty: libssl 2"
 
 
 @pytest.fixture
@@ -108,7 +108,7 @@ def test_hold_remove_for_one_guest_also_ends_the_pins_of_its_search(failed: Pack
 
 def test_guest_exclude_removes_the_pins_of_the_search_and_names_the_held_ones(failed: PackagedFleet) -> None:
     text = said("guest exclude shop")
-    assert "without a hold: libssl=2. The obsolete apt pins are being removed from shop." in text
+    assert "without a hold: libssl=2. The obsolete pins are being removed from shop." in text
     assert "Held versions stay pinned: cart=2." in text
     failed.run(600)
     assert failed.guests["shop"].pins == ["cart=2"]

@@ -85,7 +85,7 @@ TASKS = (
         "unpin",
         {
             "release a held package, with its apt pin": "hold remove PACKAGE",
-            "remove the apt pins without a hold from a guest": "task run unpin --guest GUEST --watch",
+            "remove the pins without a hold from a guest": "task run unpin --guest GUEST --watch",
         },
         marks="remove run",
     ),

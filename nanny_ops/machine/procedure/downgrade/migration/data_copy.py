@@ -17,7 +17,7 @@ _COPY = """
 copy=$1
 shift
 [ ! -d "$copy" ] || exit 0
-size=$(du -s -k -c -D -- "$@" | awk 'END { print $1 }') free=$(df -P -k "${copy%/*}" | awk 'END { print $4 }')
+size=$(du -s -k -c -H -- "$@" | awk 'END { print $1 }') free=$(df -P -k "${copy%/*}" | awk 'END { print $4 }')
 [ "$size" -le 1048576 ] && [ "$size" -le $((free / 4)) ] || exit 3
 rm -rf "$copy.new" && mkdir -m 700 "$copy.new" && cp -a -H --parents -- "$@" "$copy.new" && mv "$copy.new" "$copy" &&
     exec sync -f "$copy"

@@ -34,7 +34,11 @@ _DENIED = re.compile(r"\b(no|not|nothing|never|already|0)\b", re.IGNORECASE)
 #: The scripts of packages also migrate their settings, which a downgrade does not destroy.
 _ABOUT_DATA = re.compile(r"\b(data(base)?s?|schema|tables?)\b", re.IGNORECASE)
 #: A line after which the output is that of another package, or of none.
-_DPKG_STEP = re.compile(r"(?:Setting up|Unpacking) ([^\s:]+)|Preparing to unpack|Processing triggers|nanny-note |\[")
+_STEP = re.compile(
+    r"(?:Setting up|Unpacking) ([^\s:]+)|Preparing to unpack|Processing triggers|nanny-note "
+    # dnf and zypper name a package with its version and architecture, and apk with its version and script.
+    r"|.{0,200}?(?:scriptlet|Installing): (\S+)-[^\s-]+-[^\s-]+\.\w|.{0,9}Executing (\S+)-[^\s-]+-r\d+\.|\["
+)
 #: Programs whose names say nothing about the owner of a folder.
 _INTERPRETER = re.compile(r"(python|perl|php|ruby|node|java|bash|dash|sh|sleep)\b")
 #: Letters that two names need to have in common.
@@ -96,8 +100,8 @@ def printed(stdout: bytes) -> dict[str, str]:
     found: dict[str, str] = {}
     package = ""
     for line in stdout.decode("utf-8", "replace").splitlines():
-        if step := _DPKG_STEP.match(line):
-            package = step[1] or ""
+        if step := _STEP.match(line):
+            package = next(filter(None, step.groups()), "")
         elif package and _reports_migration(line) and _ABOUT_DATA.search(line):
             found.setdefault(package, f'The installation of {package} says: "{plain(line).strip()[:200]}"')
     return found

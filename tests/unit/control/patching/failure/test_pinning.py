@@ -39,7 +39,7 @@ def binds(sim: PackagedFleet) -> str:
 def test_only_the_guilty_version_stays_pinned_and_only_until_its_release(sim: PackagedFleet) -> None:
     assert "can still install" not in sim.night()
     assert [guest.pins for guest in sim.guests.values()] == [["cart=2"], ["cart=2"]]
-    assert binds(sim) == "apt too"
+    assert binds(sim) == "the system too"
     records = [KIND.to_record(job.order) for job in sim.jobs if job.order.kind == "patch"]
     assert {(one.mode, one.pins is None) for one in records} == {("apply", False), ("dry-run", True)}
 
@@ -53,7 +53,7 @@ def test_only_the_guilty_version_stays_pinned_and_only_until_its_release(sim: Pa
 def test_a_pin_that_was_ordered_but_not_seen_is_not_claimed(sim: PackagedFleet, name: str) -> None:
     sim.guests[name].takes_pins = False
     assert "can still install" in sim.night()
-    assert binds(sim) == f"apt too, but only nanny-ops on {name}"
+    assert binds(sim) == f"the system too, but only nanny-ops on {name}"
 
 
 @pytest.mark.parametrize(

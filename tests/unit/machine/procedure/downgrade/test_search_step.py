@@ -134,7 +134,7 @@ def test_the_read_of_the_checksums_fails_only_if_a_file_is_unreadable(tmp_path: 
         path.write_text("a" * 64)
     elif kind == "unreadable":
         path.mkdir()
-    argv = ["sh", "-c", installed._CHECKSUMS, "checksums", str(tmp_path)]
+    argv = ["sh", "-c", installed._CHECKSUMS, "checksums", str(tmp_path), "app_2"]
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     found = installed._CHECKSUM_ROW.findall(done.stdout)
     assert (done.returncode == 0, found) == (is_read, [("app_2", "a" * 64)] * (kind == "file"))

@@ -51,10 +51,10 @@ agent_pin: "{{ {'pin_sha256': agent_pin_sha256} if agent_pin_sha256 else {} }}"
 agent_saved_pins: /var/lib/nanny-ops-pins.txt
 # The list of what remains has paragraphs: a heading with indented lines.
 agent_paragraph: '(?m)^\S.*(?:\n .*)*'
-# What only the agent's records tell: the kernel pin, and the versions in comments below the heading of apt pins.
+# What only the agent's records tell: the kernel pin, and the versions in comments below the heading of pins.
 agent_present_pins: >-
   {{ agent_found.stdout | default('') | regex_findall(agent_paragraph)
-     | select('match', '(?s)apt pins.*#') | list
+     | select('match', '(?s)Pins.*#') | list
      + agent_kernel_trial.stdout | default('') | regex_findall(agent_paragraph)
      | select('search', 'pinned') | list }}
 agent_former_pins: >-

@@ -1,41 +1,60 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # The folder of saved packages: find them, list them, and remove them when they expire or a patch needs their room.
 #
-# A set is a folder SOURCE_VERSION, with NAME_VERSION.deb and its checksum for each package. Sets are removed as a
-# whole, the oldest first. A colon is written as "=", since apt would take it for a part of a URL or an architecture.
+# A set is a folder SOURCE_VERSION, with NAME_VERSION.SUFFIX and its checksum for each package. Sets are removed as a
+# whole, the oldest first. A colon is written as "=", since apt would take it for a part of a URL or an architecture, and
+# an underscore in a name as "@". A script sets "suffix", and provides installed.
 
 saved_packages=$root/var/cache/nanny-saved-packages
 saved_days=14
 
-without_colons() { # text
-    case $1 in
-        *:*) without_colons "${1%%:*}=${1#*:}" ;;
-        *) echo "$1" ;;
+# The sets of originals.sh that only wait for their update have this date, and so are the first to make room.
+stock_date=200001010000 stock_days=3650
+keeps_installed=false
+
+replaced() { # character, its replacement, text
+    case $3 in
+        *"$1"*) replaced "$1" "$2" "${3%%"$1"*}$2${3#*"$1"}" ;;
+        *) echo "$3" ;;
     esac
 }
+file_name() { # package, version
+    case $1 in *_*) set -- "$(replaced _ @ "$1")" "$2" ;; esac
+    replaced : = "$1_$2.$suffix"
+}
 saved_file() { # package, version: print its path; false if it is not saved
-    set -- "$saved_packages"/*/"$(without_colons "$1_$2").deb"
+    set -- "$saved_packages"/*/"$(file_name "$1" "$2")"
     [ -f "$1" ] && echo "$1"
 }
 intact_file() { # the same, if it has the checksum with which it was saved
     set -- "$(saved_file "$@")"
     [ -f "$1.sha256" ] && [ "$(digest <"$1")" = "$(cat "$1.sha256")" ] && echo "$1"
 }
-name_saved() { # files: print the package and version of each
-    printf '%s\n' "$@" | sed -n "s|.*/||; s/=/:/g; s/^\([^_]*\)_\(.*\)\.deb\$/\1$tab\2/p"
+name_saved() { # stdin has paths: print the package, version and set of each
+    awk -F / -v OFS='\t' -v end=".$suffix" 'substr($NF, length($NF) - 3) == end && (at = index($NF, "_")) {
+        file = substr($NF, 1, length($NF) - 4); gsub(/=/, ":", file); name = substr(file, 1, at - 1); gsub(/@/, "_", name)
+        print name, substr(file, at + 1), substr($0, 1, length($0) - length($NF) - 1) }'
+}
+list_saved() {
+    printf '%s\n' "$saved_packages"/*/*."$suffix" | name_saved
 }
 report_saved() {
     [ -d "$saved_packages" ] || return 0
     installed "$work/known" >"$work/present"
-    name_saved "$saved_packages"/*/*.deb | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { version[$1] = $2; next }
-        { print $1, $2, version[$1] }' "$work/present" - | notes saved_file name old_version installed
+    find "$saved_packages" -mindepth 1 -maxdepth 1 -mtime "+$stock_days" >"$work/stock"
+    list_saved | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { version[$1] = $2; next } FILENAME == ARGV[2] { waits[$0] = 1; next }
+        !($3 in waits) { print $1, $2, version[$1] }' "$work/present" "$work/stock" - | notes saved_file name old_version installed
 }
 
-# A dry run does this too, since the next patch may be months away.
+# A dry run does this too, since the next patch may be months away. With "keeps_installed", installed versions stay.
 expire_saved() {
     [ -d "$saved_packages" ] || return 0
-    find "$saved_packages" -mindepth 1 -maxdepth 1 -mtime "+$((saved_days - 1))" -exec rm -rf {} + 2>/dev/null
-    $dry_run || rm -rf "$saved_packages/.new" # of a run that was killed
+    if $keeps_installed; then
+        list_saved | awk -F '\t' 'FILENAME == ARGV[1] { has[$1, $2] = 1; next } ($1, $2) in has { print $3 }' "$work/before" -
+    fi >"$work/lasting"
+    find "$saved_packages" -mindepth 1 -maxdepth 1 -mtime "+$((saved_days - 1))" 2>/dev/null |
+        awk 'FILENAME == ARGV[1] { lasts[$0] = 1; next } !($0 in lasts)' "$work/lasting" - | tr '\n' '\0' | xargs -0 -r rm -rf
+    $dry_run || rm -rf "$saved_packages/.new" "$saved_packages/.fetched" # of a run that was killed
 }
 
 # Print KiB and path of each set that this run does not use, the oldest first.

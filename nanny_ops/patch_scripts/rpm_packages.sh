@@ -1,0 +1,54 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# The names, versions and sources of installed RPM packages. The job also uses this file by itself, to write pins.
+
+native=$(uname -m)
+# Use the full path: busybox has its own rpm, which its shell would prefer.
+rpm_program=$(printf '%s\n' "$PATH" | tr ':' '\n' | while read -r place; do
+    if [ -x "$place/rpm" ]; then echo "$place/rpm" && break; fi
+done)
+rpm() {
+    "${rpm_program:-/usr/bin/rpm}" "$@"
+}
+rpm_format='%{NAME}\t%|EPOCH?{%{EPOCH}:}:{}|%{VERSION}-%{RELEASE}\t%{ARCH}\n'
+
+# name, epoch:version-release, architecture -> name.architecture where it is a foreign one, and the version without "0:".
+# Further columns follow an empty third one.
+by_name() {
+    awk -F '\t' -v OFS='\t' -v native="$native" '{
+        sub(/^0:/, "", $2)
+        if ($3 != native && $3 != "noarch" && $3 != "") $1 = $1 "." $3
+        $3 = ""
+        sub(/\t+$/, "")
+        print }'
+}
+# awk: a name without a foreign architecture.
+awk_plain_name='function plain_name(name) { sub(/\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", name); return name }
+'
+
+# Sources that never go back: an older kernel is only added, Red Hat supports no downgrade of the C library, D-Bus and
+# SELinux, and the others make up the boot, the trust in signatures, and the package manager itself.
+never_saved='^(kernel.*|.*firmware.*|microcode_ctl|ucode-.*|glibc|gcc[0-9]*|dbus(-1|-broker)?|selinux-policy|libse(linux|pol|manage)'
+never_saved=$never_saved'|ca-certificates.*|.*-(release|repos|gpg-keys|build-key)|shim.*|grub2|rpm|(lib)?dnf5?|libsolv|zypper|libzypp)$'
+package_sources() { # as save.sh describes it
+    rpm -qa --qf "${rpm_format%??}\\t%{SOURCERPM}\\t%{SIZE}\\n" | by_name | awk -F '\t' -v OFS='\t' -v never="$never_saved" '
+        sub(/\.(no)?src\.rpm$/, "", $4) && match($4, /-[^-]+-[^-]+$/) {
+            source = substr($4, 1, RSTART - 1)
+            print $1, source, substr($4, RSTART + 1), int($5 / 1024), (source ~ never || $1 ~ /^kmod-|-kmp-/ ? "unsupported" : "") }'
+}
+installed_versions() {
+    rpm -qa --qf "$rpm_format" | by_name
+}
+is_older() { # version, other version
+    set -- "$(with_epoch "$1")" "$(with_epoch "$2")"
+    for pair in "${1%%:*} ${2%%:*}" "${1%-*} ${2%-*}" "${1##*-} ${2##*-}"; do
+        # Before rpm 4.16, vercmp knows no parts of a version.
+        order=$(FIRST=${pair% *} SECOND=${pair#* } "${rpm_program:-/usr/bin/rpm}" --eval '%{lua: print(rpm.vercmp(os.getenv("FIRST"), os.getenv("SECOND")))}')
+        [ "$order" = 0 ] || break
+    done
+    [ "$order" = -1 ]
+}
+with_epoch() { # version
+    case $1 in *:*) echo "$1" ;; *) echo "0:$1" ;; esac
+}
+# A package that has replaced another one is pinned too, although it is not installed then.
+pins_absent=true

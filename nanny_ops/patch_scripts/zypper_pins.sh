@@ -1,0 +1,46 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# The pins of zypper are locks with a comment. A lock of one version admits the next one, and removes nothing.
+
+# Print the system's configuration. With ZYPP_CONF, libzypp reads no other file, so the drop-in files that it knows since
+# 17.38 are joined here in its order: zypp.conf, then the others by name; a file in /etc hides its namesake in /usr/etc.
+configuration() {
+    {
+        echo zypp.conf
+        for file in "${root:-}"/usr/etc/zypp/zypp.conf.d/*.conf "${root:-}"/etc/zypp/zypp.conf.d/*.conf; do echo "zypp.conf.d/${file##*/}"; done | sort -u
+    } | while read -r name; do
+        file=${root:-}/etc/zypp/$name
+        [ -e "$file" ] || file=${root:-}/usr/etc/zypp/$name
+        if [ -r "$file" ]; then echo '[main]' && cat "$file" && echo; fi
+    done
+}
+locks=$(configuration | sed -n 's/^[[:space:]]*locksfile\.path[[:space:]]*=[[:space:]]*//p' | tail -n 1)
+locks=${root:-}${locks:-/etc/zypp/locks}
+removal="sed -i --follow-symlinks -E '/./{H;\$!d};x;/\\ncomment: nanny-ops(\\n|\$)/d' $locks"
+
+# zypper keeps the comment of a lock when it rewrites the file, but no other marks.
+without_pins() {
+    [ ! -r "$locks" ] || awk -v RS= '!/(^|\n)comment: nanny-ops(\n|$)/ { print "\n" $0 }' "$locks"
+}
+apply_pins() {
+    ours=$(awk "$awk_plain_name"'!seen[plain_name($1), $2]++ { print "\ntype: package" ($2 ~ /^=/ ? "" : "\nversion: == " $2)
+        print "match_type: exact\ncase_sensitive: on\nsolvable_name: " plain_name($1) "\ncomment: nanny-ops" }')
+    [ -n "$ours" ] || grep -q -s -x 'comment: nanny-ops' "$locks" || return 0
+    content=$(without_pins && printf '%s\n' "$ours") || return
+    [ "$content" = "$(cat "$locks" 2>/dev/null)" ] || replace_file "$locks" "$content"
+}
+obeyed_pins() {
+    [ ! -r "$locks" ] || awk -v RS= '/(^|\n)comment: nanny-ops(\n|$)/ { version = "="
+        for (i = 1; i < NF; i++) if ($i == "solvable_name:") name = $(i + 1); else if ($i == "version:") version = $(i + ($(i + 1) ~ /^=/ ? 2 : 1))
+        print name, version }' "$locks" >"$work/pin-applied"
+    touch "$work/pin-applied"
+    awk "$awk_plain_name"'FILENAME == ARGV[1] { applied[$1, $2] = 1; next } NF && (plain_name($1), $2 ~ /^=/ ? "=" : $2) in applied' "$work/pin-applied" -
+}
+# Leap keeps the versions between, of which zypper would take the newest that is not locked.
+newer_versions() { # names
+    # shellcheck disable=SC2046 # names hold no blanks
+    timeout 60 zypper --non-interactive --no-refresh search --details --match-exact --type package \
+        $(printf '%s\n' "$@" | awk "$awk_plain_name"'{ print plain_name($1) }') 2>/dev/null </dev/null | read_search | tr '\t' ' '
+}
+read_search() { # print name and version of each package that a repository has
+    awk -F ' *[|] *' -v OFS='\t' '$3 == "package" && $6 !~ /System Packages|@System/ { print $2, $4, $5 }' | by_name
+}
