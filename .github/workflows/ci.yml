@@ -84,6 +84,7 @@ jobs:
           - kernel-trial
           - automation
           - downgrades
+          - other-downgrades
           - regressions
           - upkeep
     steps:

@@ -61,11 +61,12 @@ apk_() {
     # shellcheck disable=SC2086 # words without blanks
     unlocked $time_limit apk --no-progress $quiet $missing "$@"
 }
-knows() { # option; older versions have fewer
-    apk "$1" --version >/dev/null 2>&1 </dev/null
+knows() { # option; older versions have fewer, and apk 2 complains but still prints its version
+    complaint=$(apk "$1" --version 2>&1 >/dev/null </dev/null) && [ -z "$complaint" ]
 }
 quiet='' missing='' fetched=false
 if knows --no-interactive; then quiet=--no-interactive; fi # an older one never asks without a terminal
+if $dry_run && knows --no-logfile; then quiet="$quiet --no-logfile"; fi # apk 3 logs each call
 
 # --- interrupted transactions ------------------------------------------------------------------------------------------
 

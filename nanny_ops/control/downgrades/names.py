@@ -89,10 +89,12 @@ def _full_name(machine: Machine, name: str) -> str:
 
 
 def _full_version(machine: Machine, name: str, version: str) -> str:
-    """Return the digest for the 12 digits that lists show; any other version as it is."""
+    """Return the digest for the 12 digits that lists show, and a version with the epoch that rpm does not print."""
     packages = _packages([*machine.updates, *machine.downgraded], name)
-    known = (text for one in packages for text in (one.version, one.old_version))
-    return next((text for text in known if image_name.short(text) == version), version)
+    known = [text for one in packages for text in (one.version, one.old_version) if text]
+    if version in known:
+        return version
+    return next((text for text in known if version in (image_name.short(text), text.split(":", 1)[-1])), version)
 
 
 def _of_other_version(tx: Tx, machine: Machine, name: str, version: str, present: set[str]) -> list[str]:

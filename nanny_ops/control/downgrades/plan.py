@@ -142,7 +142,7 @@ def _require_free(tx: Tx, machine: Machine) -> None:
 def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
     spec, waiting = found.spec, found.progress.waiting
     if not waiting:
-        return ["None of the named versions is installed, so there is nothing to downgrade."]
+        return ["None of the named updates is still installed, so there is nothing to downgrade."]
     if spec.options.protect == "none":
         rollback = "A host has no snapshot, so it cannot be rolled back if the downgrade breaks a service."
     elif served:

@@ -1,7 +1,7 @@
 """Convert the lists of versions in a failure history of release 0.9.0 or earlier into rows.
 
-Each version that was held or released stays so. An unfinished search by rollbacks goes on with downgrades: the next
-patch installs its candidates, and the versions that the search had blamed stay held.
+Each version that was held or released stays so. A search by rollbacks ends: the versions that its next test would have
+left out stay held, and the next patch installs the others.
 """
 
 from collections.abc import Iterator
@@ -131,8 +131,6 @@ def _rows(old: _History) -> list[Row]:
         for version in _joined(pool.sources):
             is_cleared = pool.evidence == "strong" and version in tested
             found.setdefault(version, ("none" if is_cleared else "candidate", "held"))
-    if tested:  # downgrades now find the faulty one, so the next patch needs no order among the candidates
-        tested = [*tested, *(version for version, (evidence, _) in found.items() if evidence == "candidate")]
     found |= {version: (found[version][0], "untested") for version in tested if version in found}
     for version in old.accepted:
         found[version] = "suspected", "accepted"

@@ -225,6 +225,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         advice = [*next_steps.advice(tx, order, verdict), *patch_story.sequel(tx, order, verdict)]
         if verdict.is_repaired:  # its bisection may have installed some of the updates again
             verdict = downgrade_repair.after_bisection(tx, verdict)
+            found = downgrade_repair.with_reinstalled(found, verdict.repair)
             advice += record_text.labelled(downgrade_repair.record(tx, order, verdict))
             found = replace(found, verdict=verdict)
         advice += patch_story.downgrade_step(tx, order, verdict)

@@ -11,7 +11,7 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.maintenance import guest_start, own_snapshots
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import dangerous_pins, pinned_fixes
+from nanny_ops.control.patching.failure import dangerous_pins, pinned_fixes, searches
 from nanny_ops.control.reports import (
     applications,
     closed_cves,
@@ -136,7 +136,7 @@ def build(
         title=wording.line(subject.label + result),
         headline=wording.line(result.lstrip(": ")),
         severity=_severity(subject, parts),
-        lead=wording.line(_lead(subject, children, attention, zone, parts)),
+        lead=wording.line(_lead(subject, [*children, *_bisections(tx, children)], attention, zone, parts)),
         sections=[_section(section, zone) for section in _in_full(parts) if section.items],
         summary=[_section(section, zone) for section in summary if section.items],
         needs_attention=bool(attention),
@@ -321,6 +321,12 @@ def _headline(subject: Subject, parts: _Parts) -> str:
     if subject.run:
         nothing = _WITHOUT_RECORD.get(subject.run.state, nothing)
     return report_headline.of(parts.entries, held) or nothing
+
+
+def _bisections(tx: Tx, children: Sequence[Child]) -> list[Child]:
+    """Return the searches that have followed the repairs of a run; they are part of its time, but have no parent."""
+    repairs = [child.id for child in children if child.verdict and child.verdict.get("repair")]
+    return report_store.single_orders(tx, list(map(searches.id_after, repairs)))
 
 
 def _lead(

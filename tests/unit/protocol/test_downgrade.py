@@ -56,7 +56,9 @@ def test_only_an_update_that_migrates_nothing_goes_back_without_more_ado(
         ("app:notes", "apt", "updater"),
         ("linux", "apt", "kernel"),
         ("linux-generic:amd64", "apt", "kernel"),
-        ("vim", "dnf", "manager"),
+        ("vim", "pacman", "manager"),
+        ("vim", "dnf", "unknown"),
+        ("kernel-core", "dnf", "kernel"),
         ("vim", "apt", "unknown"),
     ],
 )

@@ -30,9 +30,9 @@ def note(row: Mapping[str, Any]) -> str:
     if not row.get("story"):
         return ""
     condition, story = _read(row)
-    return (
-        f"{condition.words.capitalize()}: {story.gist()}" if condition.needs_attention or condition.has_failure else ""
-    )
+    if not (condition.needs_attention or condition.has_failure):
+        return ""
+    return f"{condition.words[:1].upper()}{condition.words[1:]}: {story.gist()}"
 
 
 def fields(row: Mapping[str, Any]) -> dict[str, str]:

@@ -357,6 +357,7 @@ def _follow(
             for target in () if quiet else client.rollout_targets(rollout_id, count):
                 is_check = target.step == "patch" and target.orders.get("check", "") == target.orders.get("patch")
                 running = CHECKING if is_check else doing[target.step]
+                running = (target.orders.get("bisection") and target.reason) or running
                 line = {"running": running, "pending": target.reason}.get(target.state, "")
                 if line and line != shown.get((target.target, target.node)):
                     typer.echo(printable(f"{target.name}: {line}" if count > 1 else line), err=True)

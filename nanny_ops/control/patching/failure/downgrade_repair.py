@@ -11,6 +11,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol import held_text, result_record
 from nanny_ops.protocol.downgrade import ReplacedPackage
+from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.repair import Repair
 from nanny_ops.protocol.result_record import ResultRecord
@@ -28,6 +29,26 @@ def after_bisection(tx: Tx, verdict: TargetVerdict) -> TargetVerdict:
     still = [one for one in repair.downgraded if one.source in left]
     reinstalled = repair.reinstalled + len(repair.downgraded) - len(still)
     return replace(verdict, repair=replace(repair, downgraded=still, reinstalled=reinstalled))
+
+
+def with_reinstalled(patch: PatchOperation, repair: Repair | None) -> PatchOperation:
+    """Return a patch that lists as installed what its bisection has installed again; ``repair`` is from after that."""
+    if (report := patch.report) is None or repair is None or not repair.reinstalled:
+        return patch
+    still = {one.source for one in repair.downgraded}
+    again = [
+        PackageChange(name=one.name, old_version=one.old_version, version=one.version, security=one.security)
+        for update in report.downgraded
+        if update.source not in still
+        for one in update.updated
+    ]
+    names = {one.name for one in again}
+    return replace(
+        patch,
+        package_list=[*(patch.package_list or ()), *again],
+        package_count=(patch.package_count or 0) + len(again),
+        report=replace(report, left=[one for one in report.left if one.name not in names]),
+    )
 
 
 def packages(tx: Tx, patch: StoredOrder, repair: Repair) -> list[ReplacedPackage]:

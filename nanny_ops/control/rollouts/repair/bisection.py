@@ -13,7 +13,10 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.operation import OPEN
 
-SEARCHING = "The guest works again after a downgrade. The harmless updates are being reinstalled."
+SEARCHING = (
+    "The guest works again after a downgrade. The harmless updates are being reinstalled; "
+    "the failure returns briefly in the tests that include the faulty update."
+)
 
 
 def is_awaited(run: Run, target: Target, task: StoredOrder) -> bool:

@@ -119,7 +119,7 @@ def writing_client(guest: Guest) -> Iterator[list[str]]:
 def test_a_faulty_update_is_found_among_others_and_no_record_is_lost(site: Site, manager: Manager) -> None:
     vmid = site.post.vmid
     guest = Guest(site.container(vmid), manager)
-    # The shop's own update needs the plugin's, so that some steps of the bisection are refused.
+    # The shop's own update needs the plugin's, which the bisection does not know beforehand.
     guest.offer(
         replace(SHOP, revision=2, needs={"plugin": 2}), Package("plugin", 2), till(2, "exit 1"), Package("fonts", 3)
     )
@@ -127,7 +127,8 @@ def test_a_faulty_update_is_found_among_others_and_no_record_is_lost(site: Site,
         output = succeed(site, f"patch {vmid} --yes")
     repaired = {"fonts": "3", "ledger": "1", "lib_Till": "1", "plugin": "2", "shop": "2"}
     assert guest.revisions() == repaired, output
-    assert "confirmed" in output
+    assert "(confirmed)" in output
+    assert "the failure returns briefly" in output
     assert acknowledged
     assert set(acknowledged) <= set(guest.sh("cat /srv/ledger/records").split())
     assert guest.sh("busybox wget -qO- http://127.0.0.1:8080") == "shop"

@@ -293,7 +293,7 @@ def test_a_new_hold_says_that_it_is_being_pinned_only_where_it_is(run: Run, flee
     now, body = control.clock(), {"system": {"id": "debian"}}
     status = patch_status_store.PatchStatus("c1", "lxc:100", TEAM, now, "patch-0", "a1", now, "", body)
     control.database.write_now(lambda tx: patch_status_store.put(tx, status))
-    assert "being pinned in apt" in run("hold add nginx --guest web1 --reason frozen").stderr
+    assert "being pinned, so that" in run("hold add nginx --guest web1 --reason frozen").stderr
     assert "only nanny-ops (pin pending)" in run("hold list --wide").stdout
 
 

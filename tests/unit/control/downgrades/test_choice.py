@@ -53,6 +53,12 @@ def test_a_name_is_skipped_if_it_has_another_version_or_is_downgraded_already(
     assert guest.prepare(*names.split()).progress.waiting == sources.split()
 
 
+def test_a_version_may_be_named_without_its_epoch_as_rpm_prints_it(guest: Guest) -> None:
+    guest.install("dnf", app="1:2")
+    guest.change(updates=[update("app=1:1=1:2")])
+    assert guest.prepare("app=2").progress.waiting == ["app"]
+
+
 @pytest.mark.parametrize(
     ("name", "manager", "advice"),
     [

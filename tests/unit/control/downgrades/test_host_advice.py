@@ -44,4 +44,4 @@ def test_the_list_says_how_to_allow_downgrades(host: Node) -> None:
 def test_an_unsaved_update_is_not_referred_to_a_snapshot(host: Node) -> None:
     host.replaced, host.newest = {"not_saved": "no_room"}, 3
     host.patch(protect="none")
-    assert host.plan("acl")["refusal"].endswith("if 'apt-cache madison acl' lists one.")
+    assert host.plan("acl")["refusal"].endswith("if a repository still has one.")

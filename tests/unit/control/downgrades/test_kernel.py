@@ -127,10 +127,10 @@ def test_older_agent_and_policy_are_refused(node: Node) -> None:
     assert "install the older version" not in refusal
 
 
-def test_package_named_kernel_in_an_rpm_guest_is_refused_as_any_rpm_package(node: Node) -> None:
+def test_package_named_kernel_in_an_rpm_guest_is_referred_to_the_boot_menu(node: Node) -> None:
     node.manager = "dnf"
     node.check()
-    assert "dnf downgrade" in node.plan("kernel")["refusal"]
+    assert "boot menu" in node.plan("kernel")["refusal"]
 
 
 @pytest.mark.parametrize(("cause", "why"), [("downgrade", "a downgrade was requested"), ("trial", f"of {NEW} failed")])

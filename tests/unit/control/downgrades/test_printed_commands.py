@@ -407,7 +407,7 @@ def test_the_harmful_version_spares_its_correction(admin: Admin, is_installed_ag
     likely(admin)
     typed(line)
     again = typed(line)
-    assert (again.exit_code, again.output.count("None of the named versions")) == (0, 1)
+    assert (again.exit_code, again.output.count("None of the named updates")) == (0, 1)
     if is_installed_again:
         node.patch(include_held=["nginx"])
     node.newest = 3

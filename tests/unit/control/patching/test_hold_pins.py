@@ -75,12 +75,12 @@ def test_the_hold_of_an_operator_is_pinned_only_once_an_admin_adds_it_too(sim: P
     assert (add(sim), swept(sim)) == (key, [CART, CART])
 
 
-def test_no_task_is_placed_for_an_image_or_for_a_guest_without_apt(sim: PackagedFleet) -> None:
+def test_no_task_is_placed_for_an_image_or_for_a_guest_with_pacman(sim: PackagedFleet) -> None:
     add(sim, package="image:cart")
     add(sim, scope="group", tag="web")
     status = sim.database.read_now(lambda tx: patch_status_store.find(tx, "c", f"lxc:{sim.machines['shop'].vmid}"))
     assert status is not None
-    sim.database.write_now(lambda tx: patch_status_store.put(tx, replace(status, body={"system": {"id": "alpine"}})))
+    sim.database.write_now(lambda tx: patch_status_store.put(tx, replace(status, body={"system": {"id": "arch"}})))
     assert (swept(sim), sim.begun("unpin")) == ([{}, {}], [])
 
 

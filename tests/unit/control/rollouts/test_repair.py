@@ -9,7 +9,9 @@ import pytest
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.failure import story
+from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.rollout import RolloutTarget
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -215,6 +217,14 @@ def test_a_patch_by_hand_ends_after_its_search(database: Database, now: datetime
     assert "harmless updates are being reinstalled" in fleet.targets(rollout_id)["shop"].reason
     fleet.run()
     assert (fleet.get(rollout_id).state, fleet.pending()) == ("completed", {"shop": ["b"]})
+
+    def shown(tx: Tx) -> PatchOperation:
+        return patch_kind.KIND.to_detail(tx, order_store.find(tx, patch_id), fleet.now)
+
+    patch_id = fleet.targets(rollout_id)["shop"].orders["patch"]
+    patch = database.read_now(shown)
+    assert {one.name for one in patch.package_list} == set(ALL) - {"b"}
+    assert ([one.name for one in patch.report.left], patch.package_count) == (["b"], len(ALL) - 1)
 
 
 @pytest.mark.parametrize("seed", range(6))
