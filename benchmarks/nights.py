@@ -18,7 +18,7 @@ from benchmarks._figures import Figure, show
 from tests.fakes.night.fleet import draw_fleet
 from tests.fakes.night.judge import BROKEN, PROMISES, Verdict
 from tests.fakes.night.play import DAY, Played, play
-from tests.fakes.night.scenario import REPAIRS, Scenario, draw, draw_hindered, draw_series, draw_untidy
+from tests.fakes.night.scenario import REPAIRS, Scenario, draw, draw_hindered, draw_restricted, draw_series, draw_untidy
 
 ROOT = Path(__file__).parents[1]
 
@@ -43,6 +43,8 @@ def kind_of(scenario: Scenario) -> str:
     """Return what the figures call the plays of this kind."""
     if scenario.days:
         return "series"
+    if scenario.guest_windows or scenario.pause:
+        return "restricted nights"
     if scenario.hindrances:
         return "hindered nights"
     return "untidy nights" if scenario.traits else "nights"
@@ -83,6 +85,7 @@ def figures_of(plays: list[Played]) -> list[Figure]:
         *promises_of(plays, "nights"),
         *promises_of(plays, "untidy nights"),
         *promises_of(plays, "hindered nights"),
+        *promises_of(plays, "restricted nights"),
         *promises_of(plays, "series"),
         *costs_of(plays),
         Figure("mornings", sum(played.nights for played in plays), ""),
@@ -133,7 +136,7 @@ def on_release(commit: str, arguments: list[str]) -> int:
         shutil.rmtree(Path(home, "nanny_ops/lab"))
         shutil.copytree(ROOT / "nanny_ops/lab", Path(home, "nanny_ops/lab"))
         # Python searches the current folder first, and so finds that product.
-        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release="]
+        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release=", "--restricted=0"]
         return subprocess.run(argv, cwd=home, env=os.environ | {"PYTHONPATH": str(ROOT)}, check=False).returncode
 
 
@@ -147,6 +150,7 @@ def main() -> int:
     parser.add_argument("--shared-storage", action="store_true", help="put all those guests on one storage")
     parser.add_argument("--cluster-limit", type=int, help="the setting patch_cluster_limit for those guests")
     parser.add_argument("--hindered", type=int, default=25, help="nights with failing downloads, hooks and the like")
+    parser.add_argument("--restricted", type=int, default=40, help="nights with windows of guests and a pause")
     parser.add_argument("--repairs", action="store_true", help="instead, measure what six harmful updates cost")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
@@ -154,6 +158,7 @@ def main() -> int:
     parser.add_argument("--series-story", type=int, nargs="+", metavar="SEED", help="the same for these series")
     parser.add_argument("--untidy-story", type=int, nargs="+", metavar="SEED", help="the same for these untidy nights")
     parser.add_argument("--hindered-story", type=int, nargs="+", metavar="SEED", help="and for these hindered nights")
+    parser.add_argument("--restricted-story", type=int, nargs="+", metavar="SEED", help="and for these restricted ones")
     parser.add_argument("--release", metavar="COMMIT", help="play on the product of this commit")
     parser.add_argument("--json", action="store_true", help="print JSON")
     arguments = parser.parse_args()
@@ -173,6 +178,7 @@ def main() -> int:
     told = [*map(draw, arguments.story or ()), *map(draw_series, arguments.series_story or ())]
     told += map(draw_untidy, arguments.untidy_story or ())
     told += map(draw_hindered, arguments.hindered_story or ())
+    told += map(draw_restricted, arguments.restricted_story or ())
     if told:
         for scenario in told:
             print(play(scenario))
@@ -181,6 +187,7 @@ def main() -> int:
     scenarios += [draw_series(arguments.first_seed + index) for index in range(arguments.series)]
     scenarios += [draw_untidy(arguments.first_seed + index) for index in range(arguments.untidy)]
     scenarios += [draw_hindered(arguments.first_seed + index) for index in range(arguments.hindered)]
+    scenarios += [draw_restricted(arguments.first_seed + index) for index in range(arguments.restricted)]
     plays = []
     for played in play_all(scenarios, arguments.jobs):
         plays.append(played)

@@ -32,6 +32,7 @@ from nanny_ops.client.maintenance import MaintenanceCalls
 from nanny_ops.client.notification import NotificationCalls
 from nanny_ops.client.order import OrderCalls
 from nanny_ops.client.patch import PatchCalls
+from nanny_ops.client.pause import PauseCalls
 from nanny_ops.client.playbook import PlaybookCalls
 from nanny_ops.client.reboot import RebootCalls
 from nanny_ops.client.release_upgrade import ReleaseUpgradeCalls
@@ -96,6 +97,7 @@ class Client(
     ToolCalls,
     UpdateCalls,
     UserCalls,
+    PauseCalls,
     WindowCalls,
     WatchCalls,
 ):

@@ -39,7 +39,7 @@ class SnapshotCalls(Calls):
         answer = self._send("GET", f"/api/snapshots/{segment(snapshot_id)}/rollback", repeatable=True)
         return self._record(wire_rollback.RollbackPreview, self._json(answer))
 
-    def roll_back(self, snapshot_id: str, *, key: str = "") -> wire_order.Order:
+    def roll_back(self, snapshot_id: str, *, key: str = "", emergency: str = "") -> wire_order.Order:
         """Order the rollback of a guest to a snapshot; its current state is kept for 14 days.
 
         With a ``key`` it is idempotent. Raises NotFound, Forbidden, Conflict.
@@ -48,6 +48,7 @@ class SnapshotCalls(Calls):
         if not preview.agent_id:
             raise Conflict(preview.refusal)
         body = {"kind": "rollback", "agent_id": preview.agent_id, "vmid": preview.vmid, "snapshot": preview.snapshot}
+        body |= {"emergency": emergency} if emergency else {}
         headers = {"Idempotency-Key": key} if key else {}
         answer = self._send("POST", "/api/orders", body=body, headers=headers, repeatable=bool(key))
         return self._record(wire_order.Order, self._json(answer))

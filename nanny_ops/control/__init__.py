@@ -3,9 +3,10 @@
 Each feature is one folder. The folder contains the feature's logic, ``store`` for SQL, ``api`` for routes, ``pages``
 for console pages, and ``templates``. The ``__init__.py`` of each folder describes the feature.
 
-- Patching: ``schedules``, ``windows``, ``rollouts``, ``maintenance``, ``gate``, ``dependencies``, ``patching``,
-  ``downgrades``, ``release_upgrades``, ``updaters``, ``applications``, ``advisories``, ``scripts``, ``playbooks``,
-  ``reports`` and ``notifications``. These packages import neither the assistant nor the simulator.
+- Patching: ``schedules``, ``windows``, ``rollouts``, ``maintenance``, ``gate``, ``pause``, ``dependencies``,
+  ``patching``, ``downgrades``, ``release_upgrades``, ``updaters``, ``applications``, ``advisories``, ``scripts``,
+  ``playbooks``, ``reports`` and ``notifications``. These packages import neither the assistant nor the
+  simulator.
 - Diagnosis: ``investigations``, ``findings`` and ``llm``.
 - Assistant: ``assistant``, ``chat`` and ``documents``.
 - Inventory and status: ``fleet``, ``guests``, ``guest_state``, ``agents``, ``activity`` and ``installation``.

@@ -97,6 +97,8 @@ from nanny_ops.control.patching.pages import guest as guest_patch_pages
 from nanny_ops.control.patching.pages import hold as hold_pages
 from nanny_ops.control.patching.pages import package as package_pages
 from nanny_ops.control.patching.pages import snapshot as snapshot_pages
+from nanny_ops.control.pause import api as pause_api
+from nanny_ops.control.pause import pages as pause_pages
 from nanny_ops.control.playbooks import pages as playbook_pages
 from nanny_ops.control.playbooks.api import play_report as play_report_api
 from nanny_ops.control.playbooks.api import playbook as playbook_api
@@ -152,6 +154,7 @@ ROUTERS = (
     drain_api.router,
     prune_api.router,
     loss_api.router,
+    pause_api.router,
     window_api.router,
     schedule_api.router,
     offline_schedule_api.router,
@@ -236,6 +239,7 @@ ROUTERS = (
     schedule_form_pages.router,
     schedule_pages.router,
     window_pages.router,
+    pause_pages.router,
     script_pages.router,
     missing.router,
 )

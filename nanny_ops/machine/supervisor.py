@@ -48,7 +48,7 @@ from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
 from nanny_ops.machine.procedure import access, next_boot, node_limits, rebalancing
 from nanny_ops.machine.procedure.downgrade import ordered, reporting
-from nanny_ops.machine.procedure.health import baseline_transfer
+from nanny_ops.machine.procedure.health import baseline_transfer, sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
@@ -162,7 +162,12 @@ class Supervisor:
                 now=self.now,
                 connect=lambda run, environ: PollingApi(Pvesh(run, environ), token),
                 check_next_boot=partial(self._check_next_boot, job),
+                read_jobs=partial(self._read_jobs, job),
             ).execute(release)
+
+    def _read_jobs(self, job: RebootJob) -> list[str]:
+        with ExitStack() as stack:
+            return sample.running_jobs(self._target(job, stack))
 
     def _check_next_boot(self, job: RebootJob) -> next_boot.NextBoot:
         """Check a host or a VM. The VM is reached with the token of jobs, so that its permissions hold here too."""
@@ -327,7 +332,9 @@ class Supervisor:
             notes=notes,
         )
 
-    def _target(self, job: ScriptJob | PruneJob | RollbackJob | ReadinessJob | UnpinJob, stack: ExitStack) -> Target:
+    def _target(
+        self, job: ScriptJob | PruneJob | RebootJob | RollbackJob | ReadinessJob | UnpinJob, stack: ExitStack
+    ) -> Target:
         if job.vmid is None or job.guest == "lxc":
             return self.choose(job.vmid, self.environ)
         jobs_dir = self.directory.parent

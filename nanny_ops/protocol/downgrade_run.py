@@ -7,6 +7,7 @@ from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.emergency import Emergency
 from nanny_ops.protocol.patch import Identifier, PackageNames
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.result_record import ResultRecord
@@ -37,6 +38,8 @@ class DowngradeRequest:
     probes: Annotated[list[Probe], MaxLen(16)] = field(default_factory=list)
     #: Change a guest although an admin has excluded it.
     ignore_exclusion: bool = False
+    #: A reason to go ahead outside the guest's maintenance window, or during a pause.
+    emergency: Emergency = ""
     #: Test by hand or with a program of your own: the search waits for an answer after each step.
     ask: bool = False
 

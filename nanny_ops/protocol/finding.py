@@ -13,6 +13,7 @@ FindingKind = Literal[
     "no_backup",
     "end_of_life",
     "no_schedule",
+    "window_not_met",
     "old_snapshot",
     "version_drift",
     "no_health_check",
@@ -73,6 +74,12 @@ TOPICS: dict[FindingKind, Topic] = {
     ),
     "no_schedule": Topic(
         "In no schedule", "guest", "Include it in a schedule: nanny-ops schedule add", "The schedule is"
+    ),
+    "window_not_met": Topic(
+        "Window without a schedule",
+        "guest",
+        "Add a schedule that runs in the window: nanny-ops schedule add NAME --window WINDOW --guest GUEST",
+        "The schedule is",
     ),
     "old_snapshot": Topic(
         "Old snapshots", "guest", "Remove those that nobody needs; they grow with every change.", "Snapshots are"

@@ -10,6 +10,7 @@ from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.dependency import ClientCheck
 from nanny_ops.protocol.downgrade import Downgrade
+from nanny_ops.protocol.emergency import Emergency
 from nanny_ops.protocol.explanation import Explanation
 from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -56,6 +57,8 @@ class PatchTerms(PatchOptions):
     expires_at: Annotated[str, MaxLen(64)] = ""
     #: Patch a guest although an admin has excluded it. Of a selection, that is only done for those in ``vmids``.
     ignore_exclusion: bool = False
+    #: A reason to go ahead outside the guest's maintenance window.
+    emergency: Emergency = ""
     #: Let NannyAgent patch without the snapshot and the health check, which it lacks, instead of refusing its targets.
     #: The control plane sets this unless the request names ``protect`` or ``probes``.
     optional_safeguards: bool = False

@@ -6,12 +6,15 @@ from typing import Annotated, ClassVar, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.emergency import Emergency
 from nanny_ops.protocol.kernel_trial import KernelTrial
 from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
 
 #: Seconds from the acknowledgement until the target must have restarted: default, minimum and maximum.
 DEFAULT_TIMEOUT, MIN_TIMEOUT, MAX_TIMEOUT = 300, 30, 3600
+#: Seconds for which the reboot of a guest waits for the guest's jobs; they do not count against its time limit.
+JOB_WAIT = 300
 #: Maximum length of an agent's reason that is stored, and that is accepted.
 REASON_CAP, REASON_SENT = 2000, 65536
 #: Maximum length of a boot marker: a boot ID, with the start time for guests.
@@ -28,9 +31,11 @@ class RebootRequest:
     reason: Annotated[str, MaxLen(1024)] = ""
     timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     expires_at: Annotated[str, MaxLen(64)] = ""
-    #: Whether a container that does not shut down in time may be killed, and a host or VM is rebooted without the
-    #: checks of its next boot and of its cluster. VMs are never killed.
+    #: Whether a container that does not shut down in time may be killed, and a target is rebooted without the
+    #: checks of its jobs, its next boot and its cluster. VMs are never killed.
     force: bool = False
+    #: A reason to go ahead outside the guest's maintenance window.
+    emergency: Emergency = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -6,6 +6,7 @@ from typing import Annotated
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol import repair_wait
+from nanny_ops.protocol.emergency import Emergency
 from nanny_ops.protocol.patch_order import MAX_HOOKS, MAX_STEP, Hook, Rollback
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 from nanny_ops.protocol.readiness import MAX_CHECKS, Check, ReadinessReport
@@ -75,3 +76,5 @@ class ReleaseUpgradeRequest:
     timeout_seconds: Annotated[int, Ge(1), Le(MAX_STEP)] = TIMEOUT
     #: UTC in ISO 8601; empty means one hour from now, since its reboot is not meant for a later time.
     expires_at: Annotated[str, MaxLen(64)] = ""
+    #: A reason to go ahead outside the guest's maintenance window.
+    emergency: Emergency = ""

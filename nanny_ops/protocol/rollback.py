@@ -6,6 +6,7 @@ from typing import Annotated
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.emergency import Emergency
 from nanny_ops.protocol.prune import SnapshotName
 
 #: Seconds that the task of Proxmox VE may take: default, minimum and maximum. A qcow2 file is rewritten.
@@ -26,6 +27,8 @@ class RollbackRequest:
     start: bool = False
     #: When it expires if its agent has not started it; by default after 15 minutes.
     expires_at: Annotated[str, MaxLen(64)] = ""
+    #: A reason to go ahead outside the guest's maintenance window, or during a pause.
+    emergency: Emergency = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -278,6 +278,11 @@ class PlannedTarget:
     served_storages: list[str] = field(default_factory=list)
     #: The guests whose services it uses, by its connections; within a ring they are patched before it.
     uses: list[str] = field(default_factory=list)
+    #: Whether it runs a database, or other guests use it; such a guest is the canary only if no other one can be.
+    is_needed_by_others: bool = False
+    #: The maintenance windows outside which it is not interrupted, and whether all are closed when the run begins.
+    windows: list[str] = field(default_factory=list)
+    awaits_window: bool = False
     #: The storages whose limits its patch counts against; one that is not shared as ``NODE/STORAGE``.
     storages: list[str] = field(default_factory=list)
     #: Whether the last run has not got to it, so that it goes first in its ring.
@@ -345,6 +350,8 @@ class RolloutPlan:
     unmatched: list[str] = field(default_factory=list)
     #: In a preview with ``careful``: why its targets may not fit into its time, and what to change.
     time_warning: str = ""
+    #: In a preview: the pause that would refuse its start.
+    refusal: str = ""
 
     def has_host(self) -> bool:
         """Return whether a host is among the targets; its reboot would stop its guests."""

@@ -14,7 +14,16 @@ TargetKind = Literal["host", "lxc", "qemu"]
 Updates = Literal["", "security", "any", "unknown"]
 #: Why a selected target got no order.
 SkipReason = Literal[
-    "excluded", "stopped", "unknown", "template", "gone", "no_agent", "unknown_updates", "no_script", "refused"
+    "excluded",
+    "stopped",
+    "unknown",
+    "template",
+    "gone",
+    "no_agent",
+    "unknown_updates",
+    "no_script",
+    "refused",
+    "window",
 ]
 
 

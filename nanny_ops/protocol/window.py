@@ -1,4 +1,4 @@
-"""Windows: the times in which schedules and rollouts may change a fleet."""
+"""Windows: the times in which schedules and rollouts may work, and in which guests may be interrupted."""
 
 from dataclasses import dataclass, field
 from typing import Annotated, ClassVar
@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.selection import Words
 
 Name = Annotated[str, MinLen(1), MaxLen(64)]
 Description = Annotated[str, MaxLen(1024)]
@@ -71,6 +72,9 @@ class WindowRequest:
     #: Each start is delayed by a fixed share of this, which depends on the name; the end stays.
     jitter_seconds: Annotated[int, Ge(0), Le(86_400)] = 0
     blackouts: Blackouts = field(default_factory=Blackouts)
+    #: The guests that are interrupted only in this window, or in another one of theirs: by ID, and by any of the tags.
+    guest_ids: Words = field(default_factory=list)
+    tags: Words = field(default_factory=list)
     team_id: Annotated[str, MaxLen(64)] = ""
 
 
@@ -98,6 +102,8 @@ class Window(WindowRequest):
     __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
 
     id: str
+    #: The names of the guests that ``guest_ids`` and ``tags`` select at present.
+    guests: list[str] = field(default_factory=list)
     current: Occurrence | None
     next: Occurrence | None
     #: Calendars that could not be read again, and occurrences that are probably not what was meant.

@@ -54,6 +54,8 @@ from nanny_ops.protocol.patch import (
     ScriptUpload,
     ScriptVersion,
 )
+from nanny_ops.protocol.patch_times import PatchTimes
+from nanny_ops.protocol.pause import PauseRequest, PauseStatus
 from nanny_ops.protocol.play_report import PlayReport, PlayReportDetail, PlayReportRequest
 from nanny_ops.protocol.playbook import Playbook
 from nanny_ops.protocol.playbook_run import PlaybookEvent, PlaybookRun, PlaybookRunRequest, PlaybookScope
@@ -217,6 +219,9 @@ ANSWERS = (
     RolloutTarget,
     PackageException,
     GuestExclusion,
+    PauseRequest,
+    PauseStatus,
+    PatchTimes,
     Cve,
     CveFinding,
     CveTarget,

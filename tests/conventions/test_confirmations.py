@@ -26,7 +26,7 @@ HARMLESS = """
     check_fleet check_target confirm_agent continue_upgrade create_dry_run create_investigation empty_cache
     exclude_guest mark_seen mute_finding pause_schedule plan_maintenance refresh_feeds resume_agent resume_schedule
     retry_notification send_code send_question set_scope set_theme sign_in sign_out skip_schedule start_run
-    stop_answer switch_cache test_notification unmute_finding
+    pause_changes resume_changes stop_answer switch_cache test_notification unmute_finding
 """
 
 

@@ -110,6 +110,7 @@ def test_restore_of_an_older_backup_recovers_later_orders_from_agents(site: Site
     site.start_plane()
     until(lambda: outcomes(site) == before, "all results", pause=1)
     assert (runs(site, "restore"), boots(site)) == ([1, 1], booted)
+    assert "All changes are paused" in site.operator.post("/api/reboots", json=body).text
     assert site.look(later["id"])["package_list"] == later["package_list"]
     with closing(sign_in(site.server, "admin")) as auditor:
         logged = [row["action"] for row in auditor.get("/api/audit").json()["items"] if row["object"] == reboot]

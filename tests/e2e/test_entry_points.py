@@ -17,6 +17,7 @@ from mcp import Client as McpClient
 from mcp import StdioServerParameters
 
 from nanny_ops.client import Client
+from nanny_ops.errors import NannyError
 from nanny_ops.lab.demo import demo_cve
 from nanny_ops.lab.demo.demo_guests import DB, WEB
 from nanny_ops.lab.demo.stage import EMAIL, PROGRAMS, TIMEOUT
@@ -26,6 +27,7 @@ from tests.e2e.blank_page import CONTENT, GUILTY, Site, ansible, open_site
 from tests.support.form_fields import press
 
 NAME, VERSION, CVE = "web1", "1.2-1", "CVE-2099-0100"
+CLOSED, PAUSED = "may be interrupted only in its maintenance window", "All changes are paused"
 Way = Callable[[Site], object]
 #: Each way, with the routes, modules, playbooks and source files that it stands for.
 WAYS: dict[Way, tuple[str, ...]] = {}
@@ -79,8 +81,9 @@ def send_ticked_guest(site: Site, browser: httpx.Client, action: str) -> httpx.R
 def press_when_shown(site: Site, browser: httpx.Client, address: object, label: str) -> None:
     """Press the button whose label matches a pattern, once the page has it."""
     button = re.compile(f">({label})</button>")
-    site.stage.wait(label, lambda: button.search(browser.get(str(address)).text))
+    site.stage.wait(label, lambda: button.search(page := browser.get(str(address)).text) or CLOSED in page)
     page = browser.get(str(address)).text
+    assert button.search(page), page
     press(browser, page, button.search(page)[1])
 
 
@@ -225,3 +228,27 @@ def test_a_harmful_update_without_any_option_leaves_a_working_guest(site: Site, 
     downgraded = [update["source"] for report in reports for update in report.get("downgraded", ())]
     assert downgraded == [GUILTY], "the update was not tried, or not undone by a downgrade"
     assert (site.page(), site.pending(WEB)) == (CONTENT, [GUILTY])
+
+
+@pytest.mark.parametrize("rule", [CLOSED, PAUSED], ids=["window", "pause"])
+@pytest.mark.parametrize("start", WAYS, ids=lambda start: start.__name__)
+def test_no_way_interrupts_a_guest_outside_its_window_or_during_a_pause(site: Site, start: Way, rule: str) -> None:
+    def process_id() -> str:
+        return (site.lab.guest(WEB).rootfs / f"run/{GUILTY}.pid").read_text()
+
+    before, told = process_id(), ""
+    window = {"name": "own", "cron": "0 4 29 2 *", "duration_seconds": 3600, "guest_ids": [guest_id(site)]}
+    site.stage.post("/api/windows", window) if rule == CLOSED else site.stage.http.put("/api/pause").raise_for_status()
+    # Each way expects the result of its patch, and so fails in a manner of its own. The rule must be the reason.
+    try:
+        start(site)
+    except httpx.HTTPStatusError as error:
+        told = error.response.text
+    except (AssertionError, NannyError) as error:
+        told = str(error)
+    site.stage.wait("the end of all tasks", lambda: site.stage.get("/api/pause")["running_count"] == 0)
+    assert (process_id(), site.page(), site.pending(WEB)) == (before, CONTENT, [GUILTY])
+    assert site.stage.get("/api/patches", mode="apply", vmid=str(WEB))["items"] == []
+    plans = [site.stage.get(f"/api/rollouts/{one['id']}/plan")["skipped"] for one in site.stage.items("/api/rollouts")]
+    printed = [file.read_text() for file in site.home.glob("printed")]
+    assert rule in " ".join(f"{told} {printed} {plans}".replace("\\n", " ").split())

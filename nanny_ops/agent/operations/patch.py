@@ -311,10 +311,10 @@ def _regression_plan(record: PatchRecord, before_patch: BeforePatch | None) -> R
     check = record.regression_check
     if check is None:
         return None
+    plan = RegressionPlan(alone=check.alone, tested=check.tested, server_work=check.server_work)
     if before_patch is not None and before_patch.is_rolled_back:
-        return RegressionPlan(alone=check.alone, tested=check.tested)
-    carried = before_patch.baseline if before_patch else ""
-    return RegressionPlan(alone=check.alone, patch_id=check.patch_id, carried=carried, tested=check.tested)
+        return plan
+    return replace(plan, patch_id=check.patch_id, carried=before_patch.baseline if before_patch else "")
 
 
 def _bare(finding: Finding, error: Rejected) -> Finding:

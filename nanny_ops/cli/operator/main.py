@@ -50,6 +50,8 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "patch": ("nanny_ops.cli.operator.patching.patch", "Patch hosts and guests."),
         "window": ("nanny_ops.cli.operator.windows.window", "Maintenance windows: times at which patching is allowed."),
         "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Schedules for recurring patch runs."),
+        "pause": ("nanny_ops.cli.operator.schedules.pause", "Stop all changes."),
+        "resume": ("nanny_ops.cli.operator.schedules.pause:resume_app", "Allow changes again."),
         "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Follow, approve and stop staged rollouts."),
         "report": (
             "nanny_ops.cli.operator.notifications.report",
@@ -126,6 +128,7 @@ EVERYDAY: dict[str, dict[str, str]] = {
         "reboot GUEST": "Reboot a guest or host.",
         "schedule add": "Schedule recurring patch runs.",
         "hold add PACKAGE": "Keep a package at its version.",
+        "pause": "Stop all changes, until 'resume'.",
     },
     "Diagnose": {
         "investigate GUEST": "Find the cause of a problem.",

@@ -1,4 +1,4 @@
-"""The holds and exclusions that a restore ends, and the one message about a restore.
+"""The holds and exclusions that a restore ends, the pause that follows it, and the one message about it.
 
 The notice waits in a file for the next start, since the restored database may not be migrated yet.
 """
@@ -23,6 +23,8 @@ from nanny_ops.control.installation import announcement
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.pause import switch
+from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import DatabaseUnreachable
 from nanny_ops.protocol.exclusion import TAG
@@ -66,26 +68,29 @@ def leave(data_dir: Path, notice: Notice) -> None:
 
 
 def announce(database: Database, data_dir: Path, now: datetime) -> None:
-    """Tell each team of a restore, if one has left its notice."""
+    """Pause each team and tell it of a restore, if one has left its notice; call this before any schedule runs."""
     file = data_dir / FILE
     if not file.exists():
         return
     try:
         notice = msgspec.json.decode(file.read_bytes(), type=Notice)
-    except (OSError, ValueError, msgspec.DecodeError) as error:  # no reason to stay down
-        log.warning("restore not announced", reason=str(error))
-    else:
-        database.write_now(lambda tx: _emit(tx, notice, now))
+    except (OSError, ValueError, msgspec.DecodeError) as error:  # no reason to stay down, or to go on patching
+        log.warning("notice of the restore not read", reason=str(error))
+        notice = Notice("", {})
+    database.write_now(lambda tx: _pause_and_tell(tx, notice, now))
     file.unlink()
 
 
-def _emit(tx: Tx, notice: Notice, now: datetime) -> None:
-    title = f"The control plane was restored to its backup of {parse_stamp(notice.made_at):%Y-%m-%d %H:%M} UTC"
+def _pause_and_tell(tx: Tx, notice: Notice, now: datetime) -> None:
+    backup = f"its backup of {parse_stamp(notice.made_at):%Y-%m-%d %H:%M} UTC" if notice.made_at else "a backup"
+    title = f"The control plane was restored to {backup}, and all changes are paused"
     for team_id in team_store.every(tx):
+        switch.begin(tx, StoredPause(team_id, f"the control plane was restored to {backup}", "", now, None))
         ended = notice.ended.get(team_id)
-        lost = "Later changes of holds, exclusions, schedules and accounts are lost."
-        cause = f"{lost} {sentence(ended) if ended else 'Repeat them before the next run.'}"
-        announcement.emit(tx, team_id, [Problem(code="restored", tone="warn", title=title, cause=cause)], now)
+        lost = "Later changes of holds, exclusions, windows, schedules and accounts are lost."
+        cause = f"{lost} {sentence(ended) if ended else 'Check them, and repeat what is missing.'}"
+        problem = Problem(code="restored", tone="warn", title=title, cause=cause, advice=switch.HOW_TO_END)
+        announcement.emit(tx, team_id, [problem], now)
 
 
 def _newer(tx: Tx, team_id: str, since: datetime, now: datetime) -> Iterator[str]:

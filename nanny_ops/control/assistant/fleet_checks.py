@@ -62,6 +62,7 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
         "no_backup": _missing_backups(view, guests) if guests else {},
         "end_of_life": {**_releases(view, machines), **left_alone} if machines else {},
         "no_schedule": {**_unscheduled(view, team_id, guests), **unpatched},
+        "window_not_met": {**_unmet_windows(view, team_id, guests), **unpatched},
         "old_snapshot": {guest: _old_snapshots(view, guest) for guest in guests},
     }
     for kind, details in found.items():
@@ -231,6 +232,12 @@ def _unscheduled(view: FleetView, team_id: str, guests: list[Target]) -> Details
         return "No schedule installs its updates."
 
     return {guest: detail(guest) for guest in guests}
+
+
+def _unmet_windows(view: FleetView, team_id: str, guests: list[Target]) -> Details:
+    unmet = schedule_cover.with_unmet_window(view.tx, team_id, view.now)
+    never = "No schedule runs during its maintenance window {}, so the guest gets no updates."
+    return {guest: never.format(", ".join(unmet[guest.id].names)) if guest.id in unmet else "" for guest in guests}
 
 
 def _old_snapshots(view: FleetView, guest: Target) -> str | None:

@@ -19,11 +19,13 @@ from nanny_ops.control.console import store as console_store
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.asset import HEADERS
 from nanny_ops.control.console.form import FormState, parse
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.admission import Handler, admitted
 from nanny_ops.control.http.caller import person
 from nanny_ops.control.http.problem import from_validation
 from nanny_ops.control.losses import forms as losing_forms
+from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.state import State, state_of
 from nanny_ops.errors import BadRequest, LoginFailed, NannyError, Unauthorized, ValidationFailed
 
@@ -67,10 +69,14 @@ async def visit_of(request: Request) -> Visit:
     if (team := request.cookies.get(TEAM_COOKIE, "")) in caller.teams:
         caller = caller.within(team)
     request.state.visitor = caller
-    if request.method == "GET" and "text/html" in request.headers.get("accept", ""):  # nothing else shows the menu
-        request.state.in_use = await control.database.read(
-            lambda tx: console_store.in_use(tx, caller.teams, navigation.KINDS)
-        )
+    shows_menu = request.method == "GET" and "text/html" in request.headers.get("accept", "")
+
+    def read(tx: Tx) -> None:
+        request.state.pauses = pause_store.of_teams(tx, caller.teams, control.clock())
+        if shows_menu:
+            request.state.in_use = console_store.in_use(tx, caller.teams, navigation.KINDS)
+
+    await control.database.read(read)
     return Visit(request, caller, control, control.clock())
 
 

@@ -21,6 +21,7 @@ from nanny_ops.control.console.form import FormState
 from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
+from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.protocol import image_name
 from nanny_ops.protocol.logic import patch_facts, schedule_words
 from nanny_ops.protocol.text import units
@@ -48,6 +49,7 @@ class View:
         self.notice = _read_notice(request)
         #: What unfolds entries of the menu.
         self.in_use: frozenset[str] = getattr(request.state, "in_use", frozenset())
+        self.pauses: list[StoredPause] = getattr(request.state, "pauses", [])
         #: The address that shows this page again; the answer to a form has none.
         self.source = address_of(request) if request.method == "GET" else ""
         #: The page that shows an error of one of its forms.

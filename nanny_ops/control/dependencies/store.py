@@ -2,12 +2,14 @@
 
 from collections import Counter
 from collections.abc import Collection
+from datetime import datetime
 from typing import Any, NamedTuple
 
 import msgspec
-from sqlalchemy import Text, bindparam, or_, select
+from sqlalchemy import Text, bindparam, func, or_, select
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests, nodes
 from nanny_ops.control.fleet.store.proxmox_store import Guest
@@ -49,6 +51,26 @@ def places(tx: Tx, team_id: str) -> dict[str, TargetId]:
         row.id: TargetId(row.scope, f"{row.kind}:{row.vmid}")
         for row in tx.connection.execute(_PLACES, {"team": team_id})
     }
+
+
+def interruptions(
+    tx: Tx, team_id: str, guest_ids: Collection[str], since: datetime, limit: int
+) -> list[tuple[datetime, datetime | None]]:
+    """Return start and end of the last orders that have changed, rebooted or rolled back some guests since a time."""
+    is_change = operations.c.kind.in_(("reboot", "rollback", "restart")) | (
+        (operations.c.kind == "patch") & (operations.c.request["mode"].as_string() == "apply")
+    )
+    query = (
+        select(operations.c.started_at, operations.c.finished_at)
+        .join(guests, guests.c.vmid == operations.c.vmid)
+        .join(agents, agents.c.id == operations.c.agent_id)
+        .where(guests.c.id.in_(guest_ids), guests.c.scope == func.coalesce(agents.c.cluster_pk, agents.c.id))
+        .where(operations.c.team_id == team_id, operations.c.started_at.is_not(None), is_change)
+        .where((operations.c.finished_at > since) | (operations.c.status == "running"))
+        .order_by(operations.c.started_at.desc())
+        .limit(limit)
+    )
+    return [(began, ended) for began, ended in tx.connection.execute(query)][::-1]
 
 
 def holders(tx: Tx, team_id: str, addresses: Collection[str]) -> list[Holder]:

@@ -43,6 +43,7 @@ def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | Non
         vmid=order.vmid,
         search=True,
         ignore_exclusion=terms.ignore_exclusion,
+        emergency=patch.spec.emergency,
         name=failure_history.name_of(tx, order),
         place=place,
         options=replace(steps.options_of(patch, is_guest=True), start_stopped=terms.start_stopped),

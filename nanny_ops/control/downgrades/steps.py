@@ -90,8 +90,8 @@ class Drafts:
     ) -> StoredOrder:
         """Return one step of a search, which downgrades some updates and installs downgraded updates again.
 
-        The node takes one snapshot or backup for an admin's whole search. An exclusion does not stop a step towards the
-        state at the start: a search must be able to end.
+        The node takes one snapshot or backup for an admin's whole search. No exclusion, pause or window stops a step
+        towards the last state: a search must be able to end.
         """
         require_search_steps(self.tx, self.machine)
         is_unattended = bool(self.spec.repaired_by)
@@ -116,7 +116,10 @@ class Drafts:
         # A running database may have data only in its memory, and the script sees whether it needs a restart.
         further = [name for name in (*search.failing, *search.restarts) if not DATABASE.search(name)]
         services = list(dict.fromkeys([*self._broken, *further]))
-        return order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=services))
+        order = order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=services))
+        if search.ending is not None:
+            order = order.with_request(replace(order.spec, is_urgent=True))
+        return order_service.vetted(self.tx, order, self.now)
 
     def downgrade(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
         """Return the patch that takes updates back."""
@@ -127,7 +130,8 @@ class Drafts:
             patch_ids=sorted({one.patch_id for one in updates}),
             allow_vendor=self.spec.allow_vendor,
         )
-        return order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=self._broken))
+        spec = replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=self._broken)
+        return order_service.vetted(self.tx, order.with_request(spec), self.now)
 
     def check(self, wanted: Collection[str]) -> StoredOrder:
         """Return the dry run that looks for some symptoms."""
@@ -160,10 +164,11 @@ class Drafts:
             mode=mode,
             expires_at=stamp(self.now + LIFETIME),
             ignore_exclusion=self.spec.ignore_exclusion,
+            emergency=self.spec.emergency,
             **vars(options),
         )
 
     def _draft(self, request: PatchRequest) -> StoredOrder:
         agent = self.machine.agent
         person = Person(self.author, "", "", is_admin=False, roles={agent.team_id: "operator"})
-        return order_service.draft(self.tx, person, "patch", agent, request, self.now)
+        return order_service.draft_step(self.tx, person, "patch", agent, request, self.now)

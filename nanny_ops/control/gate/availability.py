@@ -32,6 +32,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import searches
 from nanny_ops.control.support import validators
+from nanny_ops.control.windows.guest_windows import GuestWindows
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
@@ -95,6 +96,11 @@ class Availability:
     def dependencies(self) -> Graph:
         """Return which guests use which others."""
         return Graph.of_team(self.tx, self.team_id, self._now)
+
+    @cached_property
+    def windows(self) -> GuestWindows:
+        """Return when guests may be interrupted."""
+        return GuestWindows.of_team(self.tx, self.team_id)
 
     def scope(self, key: str) -> Scope:
         """Return a cluster or a standalone host."""
@@ -177,7 +183,7 @@ class Availability:
     def objections(self, machine: Candidate, step: str) -> Iterator[Objection]:
         """Yield all that speaks against a patch or a reboot of a target now."""
         yield from self.maintenance_objections(machine)
-        affected = self._affected(machine, step)
+        affected = self.affected(machine, step)
         yield from self._busy_objections(machine, affected)
         for other in affected:
             if other.place in self._searched:
@@ -210,7 +216,7 @@ class Availability:
                 )
                 yield Objection(Rule.UNSAFE_REBOOT, f"{why} {advice}")
             return
-        if both := self.find_service_pair(self._affected(machine, "reboot")):
+        if both := self.find_service_pair(self.affected(machine, "reboot")):
             yield Objection(Rule.UNSAFE_REBOOT, f"A reboot would stop both {both}; use 'nanny-ops node patch'.")
         elif found := self._quorum_objection(machine):
             yield found
@@ -296,7 +302,7 @@ class Availability:
         if not busy:
             return ""
         for other in busy:
-            for down in self._affected(other, others[other.place]):
+            for down in self.affected(other, others[other.place]):
                 if service := self.shared_service(down):
                     return f"{down.name} serves {service}, and is being patched or rebooted."
         for down in affected:
@@ -331,7 +337,8 @@ class Availability:
     def _hosts(self, machine: Candidate) -> list[Candidate]:
         return [other for other in self.scope(machine.place.scope).machines.values() if other.guest is None]
 
-    def _affected(self, machine: Candidate, step: str) -> list[Candidate]:
+    def affected(self, machine: Candidate, step: str) -> list[Candidate]:
+        """Return what a step takes down: its target, and with the reboot of a node also its guests."""
         if machine.guest is not None or step != "reboot":
             return [machine]
         in_scope = (other for other in self.scope(machine.place.scope).machines.values() if other.node == machine.node)

@@ -1,6 +1,7 @@
-"""The kind ``patch`` as the order core gets it: each order passes the gate when it is placed, and before its lease.
+"""The kinds that interrupt a target, as the order core gets them.
 
-For the orders of a rollout or a node maintenance only the exclusion is checked here; their parent asks the rest.
+Each order passes the gate when it is placed, and before its lease. For the orders of a rollout or a node maintenance
+only the exclusion is checked here; their parent asks the rest.
 """
 
 from dataclasses import replace
@@ -11,21 +12,52 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.gate import exclusion as guest_exclusion
-from nanny_ops.control.gate import patch_gate
+from nanny_ops.control.gate import interruption, patch_gate
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders import target as order_target
-from nanny_ops.control.orders.order_kind import Draft
+from nanny_ops.control.orders.order_kind import Draft, OrderKind, Request, Response, Result
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.failure import withholding
 from nanny_ops.control.patching.kind import PatchKind
+from nanny_ops.control.patching.reboot import RebootKind
+from nanny_ops.control.patching.restart import RestartKind
+from nanny_ops.control.patching.rollback import RollbackKind
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.protocol.agents.restart import RestartRequest
 from nanny_ops.protocol.operation import Outcome, Status
-from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.patch import PatchOperation, PatchRequest, ResultMetadata
+from nanny_ops.protocol.reboot import Reboot, RebootRequest, RebootResult
+from nanny_ops.protocol.rollback import RollbackRequest
 
 
-class GatedPatchKind(PatchKind):
+class Interrupting(OrderKind[Request, Result, Response]):
+    """Orders that obey the pause and the windows of guests."""
+
+    def require_allowed(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Raise Conflict during a pause, and outside the window of a guest."""
+        interruption.require_allowed(tx, order, now)
+
+    def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
+        """Withdraw the order if a pause has begun, or its window has closed, since it was placed."""
+        return interruption.withdraw(tx, order, now)
+
+
+class GatedRebootKind(Interrupting[RebootRequest, RebootResult, Reboot], RebootKind):
+    """Reboots that begin only when the admin allows them."""
+
+
+class GatedRestartKind(Interrupting[RestartRequest, OrderResult, Order], RestartKind):
+    """Restarts of services that begin only when the admin allows them."""
+
+
+class GatedRollbackKind(Interrupting[RollbackRequest, OrderResult, Order], RollbackKind):
+    """Rollbacks that begin only when the admin allows them."""
+
+
+class GatedPatchKind(Interrupting[PatchRequest, ResultMetadata, PatchOperation], PatchKind):
     """Patches that begin only when the gate lets them."""
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: PatchRequest, now: datetime) -> Draft:
@@ -43,8 +75,8 @@ class GatedPatchKind(PatchKind):
         return order if machine is None else _warned(order, gate, machine, now)
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
-        """Withdraw the order if its guest has been excluded since it was placed."""
-        return guest_exclusion.withdraw(tx, order, now)
+        """Also withdraw the order if its guest has been excluded since it was placed."""
+        return guest_exclusion.withdraw(tx, order, now) or super().divert(tx, order, now)
 
     def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
         """Let the order wait, end it, or add the warnings that have come up since it was placed."""
@@ -77,3 +109,4 @@ def _warned(order: StoredOrder, gate: PatchGate, machine: Candidate, now: dateti
 
 
 KIND = GatedPatchKind()
+REBOOT, RESTART, ROLLBACK = GatedRebootKind(), GatedRestartKind(), GatedRollbackKind()

@@ -82,6 +82,8 @@ class PatchGate:
             return False
         if not installs:
             return True
+        if self.fleet.windows.of(machine.guest):  # the agent does not learn of a later blackout
+            return False
         if self._min_age_hours:  # only the control plane knows the ages of versions
             return False
         # Packages of a node restart corosync: agents that all begin at the window's start would cost quorum.

@@ -1,7 +1,8 @@
 """What can speak against a patch or its reboot, and what follows from that for each way of starting one.
 
 The code that finds an objection only names its rule. :data:`TABLE` alone says whether the patch then waits, is left
-out, or goes on with a warning. An exclusion has no row, since it stops every way: see ``exclusion.py``.
+out, or goes on with a warning. An exclusion, a pause and the window of a guest have no row, since they stop every
+way: see ``exclusion.py`` and ``interruption.py``.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""What the admin has said of one guest: its exclusion, its holds, and the schedules that name it or leave it out."""
+"""What the admin has said of one guest: its exclusion, holds and windows, and the schedules that name it."""
 
 from collections.abc import Collection
 from dataclasses import asdict, dataclass, field, replace
@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests import stored_exclusion
 from nanny_ops.control.guests.store import record_store, word_store
 from nanny_ops.control.guests.store.record_store import Record
-from nanny_ops.control.guests.store.word_store import Choice, Hold
+from nanny_ops.control.guests.store.word_store import Choice, GuestWindow, Hold
 from nanny_ops.control.guests.stored_exclusion import StoredExclusion
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.exclusion import TAG
@@ -26,10 +26,11 @@ class Word:
     exclusion: StoredExclusion | None = None
     holds: list[Hold] = field(default_factory=list)
     choices: list[Choice] = field(default_factory=list)
+    windows: list[GuestWindow] = field(default_factory=list)
 
     def __bool__(self) -> bool:
         """Return whether the admin has said anything."""
-        return bool(self.exclusion or self.holds or self.choices)
+        return bool(self.exclusion or self.holds or self.choices or self.windows)
 
     def without(self, other: "Word") -> "Word":
         """Return the part that another word lacks."""
@@ -38,6 +39,7 @@ class Word:
             None if other.exclusion else self.exclusion,
             [hold for hold in self.holds if hold.package not in packages],
             [choice for choice in self.choices if choice not in other.choices],
+            [window for window in self.windows if window.id not in {own.id for own in other.windows}],
         )
 
 
@@ -45,7 +47,7 @@ class Words:
     """The words on the guests of a team."""
 
     def __init__(self, tx: Tx, team_id: str, now: datetime) -> None:
-        """Read the team's holds and schedules."""
+        """Read the team's holds, windows and schedules."""
         self._tx = tx
         self._team_id = team_id
         self._now = now
@@ -61,7 +63,10 @@ class Words:
             )
         objects = {("guest", guest.id), *(("group", tag) for tag in tags)}
         holds = [hold for hold in self._holds if (hold.scope, hold.object.lower()) in objects]
-        return Word(exclusion, holds, [choice for choice in self._choices if _names(choice, guest, tags)])
+        windows = [
+            one for one in self._windows if guest.id in one.guest_ids or set(tags) & set(map(str.lower, one.tags))
+        ]
+        return Word(exclusion, holds, [choice for choice in self._choices if _names(choice, guest, tags)], windows)
 
     def give(self, word: Word, guest: Record) -> Record:
         """Make a word hold for a guest; return the guest with it."""
@@ -70,6 +75,9 @@ class Words:
         for choice in word.choices:
             word_store.rewrite(self._tx, choice, partial(_with_guest, choice, guest))
             self._audit_choice(choice, guest)
+        for window in word.windows:
+            word_store.add_to_window(self._tx, window, guest.id)
+            self._audit("window.change", window.id, guest, name=window.name, fields="guest_ids")
         for hold in word.holds:
             hold_id = word_store.copy_hold(self._tx, hold, guest.id)
             terms = {"package": hold.package, "scope": "guest", "object": guest.id, "reason": hold.reason}
@@ -96,6 +104,7 @@ class Words:
 
     def _read(self) -> None:
         self._holds = word_store.active_holds(self._tx, self._team_id, self._now)
+        self._windows = word_store.guest_windows(self._tx, self._team_id)
         self._choices = word_store.choices(self._tx, self._team_id)
 
 

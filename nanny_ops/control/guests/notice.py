@@ -75,6 +75,7 @@ def _describe(word: Word) -> str:
     for choice in word.choices:
         verb = "excluded from" if choice.part == "exclude" else "named by"
         parts.append(f"{verb} the schedule {choice.schedule_name}")
+    parts += [f"interrupted only in the window {window.name}" for window in word.windows]
     return "; ".join(parts)
 
 
@@ -91,7 +92,8 @@ def _to_repeat(word: Word, guest: str) -> list[str]:
 
 
 def _in_schedules(word: Word) -> list[str]:
-    return [f"change the guests of the schedule {choice.schedule_name}" for choice in word.choices]
+    steps = [f"change the guests of the schedule {choice.schedule_name}" for choice in word.choices]
+    return steps + [f"change the guests of the window {window.name}" for window in word.windows]
 
 
 def _packages(word: Word) -> list[str]:

@@ -10,7 +10,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.maintenance import guest, last_seen, member, step, trial
+from nanny_ops.control.maintenance import allowed_time, guest, last_seen, member, step, trial
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
@@ -20,6 +20,7 @@ from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import safeguards
+from nanny_ops.control.pause import switch
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.maintenance import (
     MAX_NODES,
@@ -65,6 +66,8 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
         """Hold a change back while another order works on its guests or cluster, or a member of a service is down."""
         run = MaintenanceRun(tx, parent, now)
         node = run.node
+        if node is not None and node.step in step.GUARDS and (found := allowed_time.obstacle(run, node)):
+            return found.reason
         if node is None or not node.drained or child.spec.action in ("check", "start"):
             return ""
         moved = [placement.vmid for placement in node.guests if child.kind == "drain"]
@@ -82,9 +85,10 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
         return ", ".join(node.name for node in maintenance_store.progress_of(order).nodes)
 
     def describe(self, order: StoredOrder) -> dict[str, Any]:
-        """Return the nodes and the mode."""
+        """Return the nodes, the mode and the reason for an emergency."""
+        policy = order.request_as(MaintenanceRequest).policy
         nodes = " ".join(node.name for node in maintenance_store.progress_of(order).nodes)
-        return {"nodes": nodes, "mode": order.request_as(MaintenanceRequest).policy.mode}
+        return {"nodes": nodes, "mode": policy.mode, **({"emergency": policy.emergency} if policy.emergency else {})}
 
     def to_response(self, order: StoredOrder) -> Maintenance:
         """Return a maintenance with its nodes."""
@@ -273,7 +277,10 @@ def _check(run: MaintenanceRun) -> None:
     if not all(pattern.isprintable() for pattern in run.request.service_tags):
         raise ValidationFailed("service_tags: use printable characters only.", field="service_tags")
     trial.require_reboot(run.request, run.request.reboot)
+    if not run.request.policy.emergency.isprintable():
+        raise ValidationFailed("policy.emergency: use printable characters only.", field="policy.emergency")
     if not run.dry:
+        switch.require_none(run.tx, run.order.team_id, run.now)
         _require_no_other(run)
     for node in run.progress.nodes:
         maintenance_order.draft(run, node, "plan")

@@ -102,7 +102,7 @@ class MaintenanceRun:
         self.judge(node)
         progress = self.progress
         progress.scope, progress.child_id, progress.interrupted = "", "", []
-        progress.removals, progress.failed_removals = [], {}
+        progress.removals, progress.failed_removals, progress.stopped_by = [], {}, ""
         progress.waiting_since, progress.retry_at, progress.start = None, EPOCH, ""
         self.emit("node_done", node, node_state=state, reason=reason)
 

@@ -15,16 +15,16 @@ from typing import Any
 
 from nanny_ops.control.fleet import patch_status, shared_services
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.maintenance import guest, member, own_snapshots, trial
+from nanny_ops.control.maintenance import allowed_time, guest, member, own_snapshots, trial
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import ACTIVITY, MaintenanceRun
-from nanny_ops.control.orders import lifecycle, order_service
+from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import kernel, package, reboot
+from nanny_ops.control.patching import kernel, package
 from nanny_ops.control.patching.failure import condition, repair_check
 from nanny_ops.control.patching.reboot_overrun import LATE_REPORT
 from nanny_ops.control.patching.spec import PatchSummary, RebootProof
@@ -112,11 +112,14 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         return min(not_before, run.now + MAX_RETRY)
     latest = maintenance_order.latest_start(run, node)
     if latest is not None and latest <= run.now:
-        if node.drained:
-            run.go(node, "settle")
-        else:
-            run.finish_node(node, "skipped", NO_TIME)
+        _wind_down(run, node, "")
         return None
+    if node.step in allowed_time.CHANGING and (found := allowed_time.obstacle(run, node)):
+        if found.until is None:
+            _wind_down(run, node, found.reason)
+            return None
+        run.reason = f"{node.name}: waiting. {found.reason}"
+        return min(found.until, run.now + FALLBACK)
     begins_changes = node.step == "check" or (node.step == "restore" and not node.drained)
     if begins_changes and (reason := member.busy_reason(run, node) or _hold_cluster(run, node)):
         run.reason = f"{node.name}: waiting. {reason}"
@@ -128,12 +131,21 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
     return None
 
 
+def _wind_down(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:
+    """Make no further change on a node, and bring its guests back; without a reason, the time has run out."""
+    if node.drained:
+        run.progress.stopped_by = reason
+        run.go(node, "settle")
+    else:
+        run.finish_node(node, "skipped", reason or NO_TIME)
+
+
 def _await_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> datetime | None:
     """Halt at an overdue reboot: a node that is down cannot report the timeout, and its order expires an hour later."""
     if child.kind != "reboot":
         return run.now + FALLBACK
     progress = run.progress
-    due = (child.started_at or run.now) + timedelta(seconds=reboot.KIND.longest_seconds(child))
+    due = (child.started_at or run.now) + timedelta(seconds=order_kind.find("reboot").longest_seconds(child))
     if run.now < due:
         return min(due, run.now + FALLBACK)
     if progress.waiting_since is None or progress.waiting_since < due:
@@ -264,6 +276,8 @@ def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, r
         node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
         if is_broken:
             node.notes.append(f"{BROKEN} The maintenance will halt before the node is drained.")
+        if found := allowed_time.obstacle(run, node):
+            node.notes.append(found.reason)
         closed = _describe(node.gates)
         run.finish_node(node, "failed" if closed else "done", closed)
     elif node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
@@ -446,7 +460,9 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
             _finish_patched(run, node)
         case _:
             left = "The reboot was skipped." if node.patched else "The patch was not completed."
-            run.finish_node(node, "skipped", left if run.progress.aborted_by else f"{left} {NO_TIME}")
+            run.finish_node(
+                node, "skipped", left if run.progress.aborted_by else f"{left} {run.progress.stopped_by or NO_TIME}"
+            )
 
 
 def _finish_patched(run: MaintenanceRun, node: MaintenanceNode) -> None:

@@ -54,6 +54,8 @@ class Progress:
     removals: list[int] = field(default_factory=list)
     #: Why a removal has failed, by VMID; it is tried again only after a resume.
     failed_removals: dict[str, str] = field(default_factory=dict)
+    #: The pause or the window of a guest for which the current node gets its guests back early.
+    stopped_by: str = ""
 
 
 def progress_of(order: StoredOrder) -> Progress:

@@ -20,7 +20,7 @@ from nanny_ops.protocol.verdict import DOWN
 KINDS = frozenset({"patch.ended", "reboot.ended", "rollback.ended", "drain.ended"})
 #: Ends after which a rollout checks the guest or rolls it back, where it can; otherwise the target has failed.
 _DOUBTFUL = frozenset({StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED})
-_TRIED_AGAIN = frozenset({Next.FOLLOW, Next.RETRY})
+_TRIED_AGAIN = frozenset({Next.FOLLOW, Next.RETRY, Next.REPEAT})
 
 
 def parent_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:

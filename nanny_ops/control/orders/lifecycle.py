@@ -94,6 +94,8 @@ def log_audit(tx: Tx, order: StoredOrder, verb: Verb, now: datetime) -> None:
     if order.created_by == UNLISTED:
         return
     action, detail = find(order.kind).to_audit(order, verb)
+    if verb == "create" and order.spec.emergency:
+        detail["emergency"] = order.spec.emergency
     audit.note(tx, action, order.id, now, order.team_id, **detail)
 
 

@@ -134,6 +134,9 @@ class OrderKind(Generic[Request, Result, Response]):
         policies.require_allowed(tx, agent, self.name, order.vmid, now)
         return order
 
+    def require_allowed(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Raise Conflict if the admin does not allow the draft of an order that has no parent to begin now."""
+
     def with_warnings(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Return the draft of an order that has no parent with the warnings for whoever places it."""
         del tx, now
@@ -268,7 +271,7 @@ COMMON = frozenset({"outcome", "reason", "lease", "claim"})
 #: Fields of a request that give the order's agent and expiry.
 ADDRESS_FIELDS = frozenset({"agent_id", "vmid", "script_id", "expires_at"})
 NAMES: tuple[AnyKind, ...] = get_args(AnyKind)
-#: The module below ``nanny_ops.control`` that has the ``KIND`` of each name.
+#: The module below ``nanny_ops.control`` that has the ``KIND`` of each name, or the attribute after the colon.
 MODULES = {
     "downgrade": "downgrades.kind",
     "drain": "maintenance.drain",
@@ -279,9 +282,9 @@ MODULES = {
     "playbook": "playbooks.kind",
     "prune": "patching.prune",
     "readiness": "release_upgrades.readiness_check",
-    "reboot": "patching.reboot",
-    "restart": "patching.restart",
-    "rollback": "patching.rollback",
+    "reboot": "gate.kind:REBOOT",
+    "restart": "gate.kind:RESTART",
+    "rollback": "gate.kind:ROLLBACK",
     "rollout": "rollouts.kind",
     "run": "chat.chat_run",
     "synthetic": "documents.synthetic",
@@ -295,7 +298,8 @@ def find(name: str) -> OrderKind[Any, Any, Any]:
     """Return a kind by its name; imported lazily to avoid an import cycle."""
     if name not in NAMES:
         raise KeyError(name)
-    kind: OrderKind[Any, Any, Any] = import_module(f"nanny_ops.control.{MODULES[name]}").KIND
+    module, _, attribute = MODULES[name].partition(":")
+    kind: OrderKind[Any, Any, Any] = getattr(import_module(f"nanny_ops.control.{module}"), attribute or "KIND")
     return kind
 
 

@@ -64,7 +64,14 @@ def place_step(tx: Tx, child: StoredOrder, place: str, now: datetime) -> StoredO
 
 def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> StoredOrder:
     """Return the order for a request with its warnings, not yet stored. Raises as :func:`place` does."""
-    return order_kind.find(kind).with_warnings(tx, draft_step(tx, person, kind, agent, request, now), now)
+    return vetted(tx, draft_step(tx, person, kind, agent, request, now), now)
+
+
+def vetted(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
+    """Return a draft with its warnings. Raises Conflict if the admin does not allow it now."""
+    handler = order_kind.find(order.kind)
+    handler.require_allowed(tx, order, now)
+    return handler.with_warnings(tx, order, now)
 
 
 def draft_step(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> StoredOrder:
@@ -76,6 +83,8 @@ def draft_step(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any
     capability.require(agent, kind)
     handler = order_kind.find(kind)
     draft = handler.draft(tx, person, agent, request, now)
+    if emergency := plain(getattr(request, "emergency", "")).strip():
+        draft.spec["emergency"] = emergency
     expires_at = parse_expiry(getattr(request, "expires_at", ""), now, handler.lifetime)
     return build(kind, agent, draft, person.id, expires_at, now)
 

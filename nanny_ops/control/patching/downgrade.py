@@ -32,6 +32,12 @@ def is_downgrade(order: StoredOrder) -> bool:
     return order.kind == "patch" and order.request_as(_Spec).downgrade is not None
 
 
+def is_requested(order: StoredOrder) -> bool:
+    """Return whether an order takes updates back for an admin, and not for the search that follows a repair."""
+    wanted = order.request_as(_Spec).downgrade if order.kind == "patch" else None
+    return wanted is not None and not wanted.is_unattended
+
+
 def is_undo(order: StoredOrder) -> bool:
     """Return whether an order is the task with which a rollout repairs a guest after an earlier patch."""
     return order.kind == "patch" and order.request_as(_Spec).undo is not None

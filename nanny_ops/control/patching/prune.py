@@ -27,6 +27,7 @@ from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import guest_disks, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.store import prune_store
+from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.realtime import PRUNE_OPERATIONS
@@ -218,6 +219,9 @@ def sweep(tx: Tx, now: datetime, limit: int = 50, window_of: WindowOf | None = N
     due, until, ends = [], now + KIND.lifetime, {}
     for row in snapshot_store.expired(tx, now, limit):
         start, end = window_of(tx, row.operation_id or "", now) if window_of and _stalls(tx, row) else (now, until)
+        if pause_store.of_team(tx, row.team_id, now):  # the admin may need it for the trouble that caused the pause
+            snapshot_store.put(tx, replace(row, expires_at=until), known=True)
+            continue
         if start > now:
             snapshot_store.put(tx, replace(row, expires_at=start, reason=WAITS), known=True)
             continue

@@ -31,7 +31,7 @@ from nanny_ops.protocol.agents.realtime import REBOOT_OPERATIONS
 from nanny_ops.protocol.logic import node_reboot, target_key
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import Outcome, Status
-from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, RebootResult
+from nanny_ops.protocol.reboot import JOB_WAIT, Reboot, RebootRecord, RebootRequest, RebootResult
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
@@ -93,8 +93,10 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         return order, f"{objection} {node_reboot.how_to_force(f'{agent.hostname} --host')}" if objection else ""
 
     def longest_seconds(self, order: StoredOrder) -> int:
-        """Return the timeout; with a kernel trial, the time for both boots and their checks."""
+        """Return the timeout and the wait for a guest's jobs; with a kernel trial, the time for both boots."""
         spec = order.request_as(RebootSpec)
+        if order.vmid and order.claim and not (spec.force or spec.after_patch):
+            return spec.timeout_seconds + JOB_WAIT
         return kernel_trial.longest_seconds(spec.timeout_seconds) if spec.kernel_trial else spec.timeout_seconds
 
     def read_result(self, result: RebootResult, *, succeeded: bool) -> dict[str, Any]:
@@ -178,9 +180,6 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             status_update.after_reboot(tx, order, now)
         if order.vmid and order.started_at:
             query_service.ask(tx, [order.agent_id], "proxmox", now)
-
-
-KIND = RebootKind()
 
 
 def _printable(trial: kernel_trial.KernelTrial) -> kernel_trial.KernelTrial:

@@ -7,9 +7,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders import lifecycle, order_kind
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import reboot
 from nanny_ops.control.patching.spec import RebootSpec
 from nanny_ops.control.patching.store import reboot_store
 
@@ -22,7 +21,11 @@ def announce(tx: Tx, now: datetime) -> None:
     """Emit ``reboot.overrun`` once for each overdue reboot; a maintenance halts instead."""
     for order in reboot_store.of_silent_hosts(tx, now):
         spec = order.request_as(RebootSpec)
-        due = (order.started_at or now) + timedelta(seconds=reboot.KIND.longest_seconds(order)) + LATE_REPORT
+        due = (
+            (order.started_at or now)
+            + timedelta(seconds=order_kind.find("reboot").longest_seconds(order))
+            + LATE_REPORT
+        )
         if spec.overrun or now < due:
             continue
         parent = order_store.find(tx, order.parent_id) if order.parent_id else None

@@ -47,6 +47,3 @@ class RestartKind(OrderKind[RestartRequest, OrderResult, Order]):
         """Take the service off those that wait for a restart."""
         if order.outcome == Outcome.OK:
             status_update.after_restart(tx, order, order.request_as(RestartSpec).unit, now)
-
-
-KIND = RestartKind()

@@ -144,9 +144,6 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
 
 
-KIND = RollbackKind()
-
-
 def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> RollbackPreview:
     """Say what a rollback to a snapshot would do, and what stands in its way. Raises NotFound."""
     row = snapshot.show(tx, person, snapshot_id, now)
@@ -160,7 +157,7 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
             reason = missing_agent.explain(tx, guest.scope, guest.node) if guest else unreported
             raise Conflict(f"{reason} {BY_HAND}")  # noqa: TRY301
         request = RollbackRequest(agent_id=agent.id, vmid=row.vmid, snapshot=row.name)
-        order_service.draft(tx, person, "rollback", agent, request, now)
+        order_service.draft_step(tx, person, "rollback", agent, request, now)  # an emergency overrides the gate
         doubts += (
             forecast_rollback.refusals(tx, agent, guest, _wanted_storage(tx, row.operation_id, request))
             if guest
@@ -264,12 +261,12 @@ def _require_free(tx: Tx, guest: Guest, now: datetime, *, is_automatic: bool) ->
 
 def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
     """Raise Conflict if the agent gets no rollback, or its policy forbids the rollback."""
-    if refusal := capability.refusal(agent, KIND.name):
+    if refusal := capability.refusal(agent, RollbackKind.name):
         raise Conflict(f"{refusal} Alternatively, roll the guest back in Proxmox VE.")
     if (policy := policies.get_policy(tx, agent)) is not None:
         limited = policy.scripts is not None or policy.signatures == "offline" or policy.threshold > 1
         operation = permitting_operation(policy.operations or (), limits_scripts=limited)
-        operation = operation if policy.ordered_rollbacks else KIND.name
+        operation = operation if policy.ordered_rollbacks else RollbackKind.name
         policies.require_allowed(tx, agent, operation, vmid, now, mode="apply")
 
 

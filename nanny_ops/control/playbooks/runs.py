@@ -20,6 +20,7 @@ from nanny_ops.control.fleet.reach import summary
 from nanny_ops.control.orders import lifecycle, order_service, output
 from nanny_ops.control.orders.store import retention_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.pause import switch
 from nanny_ops.control.playbooks import argument
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.control.playbooks.catalogue import Entry
@@ -139,6 +140,8 @@ def place(
     if (earlier := order_service.find_repeated(tx, "playbook", idempotency, now)) is not None:
         return earlier, False
     argument.check(entry.playbook.options, request.vars, entry.playbook.required_one_of)
+    if not request.check:
+        switch.require_none(tx, team_id, now)
     if playbook_run_store.count_pending(tx, home) >= MAX_WAITING:
         raise Conflict(f"{MAX_WAITING} runs are already queued; cancel some, or wait.")
     spec = _draft(tx, team_id, request, entry, digest, now - timedelta(hours=terms.playbook_check_hours))

@@ -58,7 +58,7 @@ _BY_OUTCOME: dict[str | None, Result] = {
 #: The result by the state of a target whose orders were all prevented.
 _WITHOUT_PATCH = {"pending": Result.NOT_STARTED, "missed": Result.LEFT_OUT, "skipped": Result.SKIPPED}
 #: Reasons for which a selection leaves a target out as intended.
-_INTENDED = frozenset({"excluded", "stopped", "template", "gone"})
+_INTENDED = frozenset({"excluded", "stopped", "template", "gone", "window"})
 #: The verdict of a target that a plan has left out, by its result.
 _CODES = {Result.SKIPPED: "skipped", Result.REFUSED: "refused", Result.LEFT_OUT: "left_out"}
 

@@ -98,7 +98,9 @@ def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
     reasons = Counter(result for result, _ in {(entry.target.result, entry.target.reason) for entry in plain})
     for entry in plain:
         target = entry.target
-        if entry.left_out:
+        if entry.left_out == "window":  # the reason has the guest's next window
+            groups.setdefault(("Outside its window", target.reason), []).append(entry)
+        elif entry.left_out:
             groups.setdefault((_LEFT_OUT[entry.left_out], ""), []).append(entry)
         elif target.result == Result.UNCHANGED:
             label = "Nothing to install, but rebooted" if target.rebooted else "Nothing to install"

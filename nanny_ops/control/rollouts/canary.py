@@ -14,6 +14,7 @@ from nanny_ops.protocol.rollout import PlannedTarget
 TAG, PRODUCTION = "canary", frozenset({"prod", "production"})
 TAGGED = f"The guest has the tag {TAG}."
 SPARE = "The guest has updates, and is neither tagged prod nor managed by HA."
+ONLY_NEEDED = f"Every target with updates is a database, a server or has a window of its own; tag a guest {TAG}."
 NO_SPARE = (
     "All targets with updates are tagged prod, managed by HA, or hosts; to choose the canary yourself, tag a guest "
     f"{TAG}."
@@ -32,14 +33,13 @@ def choose(
     which several targets would be patched at once.
     """
     # A canary that is likely to fail, or cannot begin, would halt the rollout.
-    delays = {target.place: (bool(plans[target.place].doubt), *_delays(tx, target, now)) for target in targets}
+    delays = {target.place: _delays(tx, target, plans[target.place], now) for target in targets}
     least = min(delays.values(), default=None)
     ready = [target for target in targets if delays[target.place] == least]
     due = [target for target in ready if plans[target.place].has_updates]
     if tagged := [target for target in due if TAG in target.tags]:
         return {target.place: TAGGED for target in tagged}
     wanted = Counter(package.name for target in targets for package in plans[target.place].packages or ())
-    servers = {name for plan in plans.values() for name in plan.uses}
 
     def rank(target: Candidate) -> tuple[int, ...]:
         plan = plans[target.place]
@@ -48,10 +48,11 @@ def choose(
         # If DNS or a storage breaks, every machine suffers. A broken application says nothing about packages.
         return (
             not plan.goes_alone,
+            not plan.is_needed_by_others,
+            not plan.windows,
             not plan.application_updates,
             _is_spare(tx, target),
             TAG in target.tags,
-            target.name not in servers,
             plan.packages is None,
             is_safe,
             tried,
@@ -65,14 +66,21 @@ def choose(
         return {best.place: NO_FIT if any(plan.has_updates for plan in plans.values()) else NO_UPDATES}
     if plans[best.place].goes_alone:
         return {best.place: ONLY_SERVER.format("DNS" if plans[best.place].serves_dns else "a storage")}
+    if plans[best.place].is_needed_by_others or plans[best.place].windows:
+        return {best.place: ONLY_NEEDED}
     return {best.place: SPARE if _is_spare(tx, best) else NO_SPARE}
 
 
-def _delays(tx: Tx, target: Candidate, now: datetime) -> tuple[bool, bool]:
-    """Return whether the target's agent is silent, and whether the target is locked, or down until HA starts it."""
+def _delays(tx: Tx, target: Candidate, plan: PlannedTarget, now: datetime) -> tuple[bool, ...]:
+    """Return whether a target is in doubt, waits for its window, has a silent agent, and is locked or down for HA."""
     agent, guest = target.agent, _guest(tx, target)
     is_held = guest is not None and bool(guest.lock or (guest.status != "running" and guest.body.get("ha_state")))
-    return agent is None or bool(agent.last_seen and is_silent(agent, now)), is_held
+    return (
+        bool(plan.doubt),
+        plan.awaits_window,
+        agent is None or bool(agent.last_seen and is_silent(agent, now)),
+        is_held,
+    )
 
 
 def _is_spare(tx: Tx, target: Candidate) -> bool:

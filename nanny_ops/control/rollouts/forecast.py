@@ -21,7 +21,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import offered_store
-from nanny_ops.control.rollouts import image_limit, updater_limit
+from nanny_ops.control.rollouts import database, image_limit, updater_limit
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.application import ImagePlan
@@ -80,6 +80,7 @@ class Planner:
         self._has_rings = self._terms.versions == "tested" and bool(self._terms.rings) and len(machines) > 1
         self._start = starts[0] if starts else self._now
         changes = self._terms.policy.mode == "apply"
+        self._databases = database.among(self._tx, machines, self._upkeep)
         self._own = own_machine.warnings(self._tx, self._team_id, machines) if changes else {}
 
     def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
@@ -135,11 +136,24 @@ class Planner:
             served_storages=self.fleet.served_by(machine).storages if policy.mode == "apply" else [],
             uses=[server.name for server in map(self.fleet.find, self.fleet.dependencies.servers(place)) if server],
         )
+        planned = self._with_interruption(planned, machine)
         if policy.mode == "apply" and not planned.doubt and self._suspects.holds_proven_cause(place):
             planned = replace(planned, doubt=CAUSE_HELD, is_cause_held=True)
         return Target(
             "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
         ), planned
+
+    def _with_interruption(self, planned: PlannedTarget, machine: Candidate) -> PlannedTarget:
+        """Add whom the interruption of a target affects, and when it is allowed."""
+        is_needed = bool(self.fleet.dependencies.clients(machine.place)) or machine.place in self._databases
+        own = self.fleet.windows.of(machine.guest)
+        if own is None or self._terms.policy.mode != "apply" or self._terms.policy.emergency:
+            return replace(planned, is_needed_by_others=is_needed) if is_needed else planned
+        is_closed = not own.is_open(self._start)
+        cautions = [own.describe(self._start), *planned.cautions] if is_closed else planned.cautions
+        return replace(
+            planned, is_needed_by_others=is_needed, windows=own.names, awaits_window=is_closed, cautions=cautions
+        )
 
     def _as_storage_server(self, machine: Candidate) -> list[str]:
         served, reboots = self.fleet.served_by(machine), self._terms.reboot != "never"

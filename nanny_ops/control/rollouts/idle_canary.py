@@ -64,7 +64,7 @@ def replace_one(run: Run, fleet: Availability) -> bool:
     ]
     if not pairs:
         return False
-    successor, canary = min(pairs, key=lambda pair: _is_production(fleet, pair[0]))
+    successor, canary = min(pairs, key=lambda pair: _matters(run, fleet, pair[0]))
     _promote(run, successor)
     reason = f"The canary had nothing to install, so {successor.name} became the canary."
     transition.change(run, canary, replace(canary, reason=reason))
@@ -169,7 +169,7 @@ def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
 def _promote_best(run: Run, fleet: Availability, waiting: Sequence[Target]) -> bool:
     """Make the best suited of some targets a canary; return whether there was any."""
     if waiting:
-        _promote(run, min(waiting, key=lambda target: (_is_away(run, fleet, target), _is_production(fleet, target))))
+        _promote(run, min(waiting, key=lambda target: (_is_away(run, fleet, target), _matters(run, fleet, target))))
     return bool(waiting)
 
 
@@ -189,7 +189,7 @@ def _waiting(run: Run) -> list[Target]:
         row
         for row, planned in rollout_plan.load(run.tx, run.progress, run.request).entries
         if row.ring and row.state == "pending" and planned.may_have_work and not planned.doubt
-        if run.progress.rings[row.ring].name != OWN_RING and not row.orders.ids()
+        if run.progress.rings[row.ring].name != OWN_RING and not row.orders.ids() and not planned.awaits_window
     ]
 
 
@@ -205,8 +205,10 @@ def _is_away(run: Run, fleet: Availability, target: Target) -> bool:
     return machine is None or bool(fleet.down_reason(machine)) or is_silent(machine.agent, run.now)
 
 
-def _is_production(fleet: Availability, target: Target) -> bool:
-    machine = fleet.find(target.place)
+def _matters(run: Run, fleet: Availability, target: Target) -> tuple[bool, ...]:
+    """Return how much the failure of a target matters, in the order of ``canary.choose``."""
+    machine, plan = fleet.find(target.place), rollout_store.plan_of(run.tx, target)
     if machine is None or machine.guest is None:
-        return True
-    return not PRODUCTION.isdisjoint(machine.tags) or bool(fleet.shared_service(machine))
+        return True, True, True, True
+    is_needed, has_window = bool(plan.get("is_needed_by_others")), bool(plan.get("windows"))
+    return bool(fleet.shared_service(machine)), is_needed, has_window, not PRODUCTION.isdisjoint(machine.tags)

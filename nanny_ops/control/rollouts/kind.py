@@ -17,12 +17,14 @@ from nanny_ops.control.orders.parent import ParentKind
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.pause import switch
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import step, timing
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.windows import window_service
+from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.order import Order
@@ -52,9 +54,10 @@ class RolloutKind(ParentKind[RolloutRequest, Order]):
         return abort(Run.load(tx, order, now), "Cancelled.") if order.status in OPEN else None
 
     def describe(self, order: StoredOrder) -> dict[str, Any]:
-        """Return the name and the mode."""
+        """Return the name, the mode and the reason for an emergency."""
         request = order.request_as(RolloutRequest)
-        return {"name": request.name, "mode": request.policy.mode}
+        emergency = {"emergency": request.policy.emergency} if request.policy.emergency else {}
+        return {"name": request.name, "mode": request.policy.mode, **emergency}
 
 
 KIND = RolloutKind()
@@ -78,8 +81,11 @@ def preview(
     end: datetime | None = None,
 ) -> RolloutPlan:
     """Return the plan of a request, for a window from ``start`` to ``end`` if given. Raises as :func:`prepare`."""
-    prepared = prepare(tx, person, replace(request, plan_hash=""), now, start=start)
+    span = Span(start, end) if start and end else None
+    prepared = prepare(tx, person, replace(request, plan_hash=""), now, start=start, span=span)
     shown = rollout_plan.to_response(tx, prepared.progress, prepared.plan, now)
+    if request.policy.mode == "apply":
+        shown = replace(shown, refusal=switch.reason_against(tx, prepared.order.team_id, start or now))
     if request.stands_in_for_schedule:
         end = prepared.progress.until
     if end is None:
@@ -96,9 +102,11 @@ def start(
     leave_out: Collection[TargetId] = (),
     *,
     occurrence: int | None = None,
+    span: Span | None = None,
 ) -> StoredOrder:
-    """Plan and store a rollout. Raises as :func:`prepare`, before anything is written."""
-    prepared = prepare(tx, person, request, now, (lambda place: place not in leave_out) if leave_out else None)
+    """Plan and store a rollout. Raises as :func:`prepare` and :func:`create`, before anything is written."""
+    only = (lambda place: place not in leave_out) if leave_out else None
+    prepared = prepare(tx, person, request, now, only, span=span)
     prepared.progress.schedule_id = schedule_id
     # If the database goes back in time within the window, the same ID makes the same steps, which agents have run.
     key = f"rollout-{uuid.uuid5(uuid.NAMESPACE_URL, f'{schedule_id}/{occurrence}')}"
@@ -117,6 +125,7 @@ def prepare(
     only: Callable[[TargetId], bool] | None = None,
     *,
     start: datetime | None = None,
+    span: Span | None = None,
 ) -> Prepared:
     """Plan a rollout; it only reads, so no writer waits. Raises Forbidden, NotFound, Conflict, ValidationFailed."""
     team_id = person.team_for("operator", "patch", request.team_id)
@@ -129,7 +138,7 @@ def prepare(
     rollout_plan.check(tx, team_id, request)
     # The hash must be the same after the request was stored, which turns 2 into 2.0 where a float is declared.
     spec = msgspec.to_builtins({field.name: getattr(request, field.name) for field in fields(RolloutRequest)})
-    plan = rollout_plan.make(tx, team_id, msgspec.convert(spec, RolloutRequest), now, only, start=start)
+    plan = rollout_plan.make(tx, team_id, msgspec.convert(spec, RolloutRequest), now, only, start=start, span=span)
     if request.plan_hash and not rollout_plan.is_hash(request.plan_hash, plan.digest()):
         raise Conflict("The plan does not have this hash any more; plan again, and give the new hash.")
     order = KIND.build(team_id, spec, person.id, now)
@@ -143,6 +152,8 @@ def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = N
         if earlier := order_service.find_repeated(tx, KIND.name, key, now):
             return earlier
         order = replace(order, request_key=key.name, request_digest=key.digest)
+    if prepared.plan.request.policy.mode == "apply":
+        switch.require_none(tx, order.team_id, now)
     run = Run(tx, lifecycle.create(tx, order), replace(prepared.progress), prepared.plan.request, now)
     rollout_store.add(tx, run.progress)
     rollout_plan.save(tx, run.progress, prepared.plan)

@@ -41,7 +41,9 @@ def draft(
     if step == "reboot":
         reason = "After a patch" if request.by_hand else f"Rollout {request.name}".strip()
         timeout = request.reboot_timeout_seconds
-        reboot = RebootRequest(agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout)
+        reboot = RebootRequest(
+            agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout, emergency=request.policy.emergency
+        )
         draft = order_service.draft_step(tx, person, "reboot", agent, reboot, now)
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
         spec["after_patch"] = True

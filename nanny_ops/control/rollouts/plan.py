@@ -13,11 +13,20 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import cve, options, safeguards
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.rollouts import as_shown, canary, missed, rings_after_failure, version_forecast, window
+from nanny_ops.control.rollouts import (
+    as_shown,
+    canary,
+    guest_window,
+    missed,
+    rings_after_failure,
+    version_forecast,
+    window,
+)
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts.forecast import Entry, Planner
@@ -27,6 +36,7 @@ from nanny_ops.control.rollouts.timing import Workload
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.support.digest import digest_of
 from nanny_ops.control.windows import window_service
+from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
@@ -96,6 +106,8 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
         raise ValidationFailed("A text has a NUL character or is not valid Unicode; remove it.")
     if not terms.all and selection.is_empty(terms.select):
         raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
+    if not terms.policy.emergency.isprintable():
+        raise ValidationFailed("policy.emergency: use printable characters only.", field="policy")
     if terms.policy.expires_at:
         raise ValidationFailed("policy.expires_at: leave it out; the window limits the tasks.", field="policy")
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
@@ -119,10 +131,14 @@ def make(
     only: Callable[[TargetId], bool] | None = None,
     *,
     start: datetime | None = None,
+    span: Span | None = None,
 ) -> Plan:
-    """Plan a rollout, optionally for some of its targets only; nothing is written. Raises as :func:`check`."""
+    """Plan a rollout, optionally for some of its targets only; nothing is written. Raises as :func:`check`.
+
+    ``span`` is the run of its schedule, in which it waits for the windows of guests.
+    """
     with tx.together():  # nothing is written, but each row is read only once
-        return _make(tx, team_id, request, now, only, start)
+        return _make(tx, team_id, request, now, only, start, span)
 
 
 def _make(
@@ -132,6 +148,7 @@ def _make(
     now: datetime,
     only: Callable[[TargetId], bool] | None,
     start: datetime | None,
+    span: Span | None,
 ) -> Plan:
     check(tx, team_id, request)
     chosen = _choose(tx, team_id, request, start or now)
@@ -145,12 +162,15 @@ def _make(
         message = f"{len(wanted)} targets match, and a rollout may have {MAX_TARGETS}; narrow the selection"
         raise ValidationFailed(f"select: {message}.", field="select")
     targets, refused = _accepted(tx, team_id, request, wanted, now)
-    skipped = [*refused, *chosen.skipped]
+    spans = [Span(start, start)] if start else _first_span(tx, team_id, request, now)
+    span = span or next(iter(spans), Span(now, now))
+    targets, closed = guest_window.divide(Availability(tx, team_id, (), now), request, targets, span)
+    skipped = [*refused, *closed, *chosen.skipped]
     if not targets:
         raise _no_target(request, skipped, selection_warning.find(tx, team_id, request.select, request.exclude))
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
     strict = only is None and not (request.select.updates or request.policy.cves)
-    starts = [start] if start else _starts(tx, team_id, request, now)
+    starts = [one.start for one in spans]
     return Plan(request, *_in_rings(tx, team_id, request, targets, now, starts, strict=strict), skipped)
 
 
@@ -175,14 +195,14 @@ def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Se
     # The selection is right for these, and their reason has the way out.
     hindered = [one for one in skipped if one.why in {"unknown", "no_agent", "refused"}]
     if skipped:
-        # Clients count an exclusion as success, so it must not hide a guest that is stopped.
-        first = min(hindered or skipped, key=lambda one: (one.why == "template", one.why == "excluded"))
+        # Clients count an exclusion or a closed window as success, so neither may hide a guest that is stopped.
+        first = min(hindered or skipped, key=lambda one: (one.why == "template", one.why in {"excluded", "window"}))
         details["left_out"] = {"name": first.name, "why": first.why, "reason": first.reason}
         cause = f"{first.name} is skipped: {first.reason}"
     reason = " ".join([*warnings, cause])
     if request.policy.cves:
         return ValidationFailed(f"select: {cve.nobody(request.policy)} {reason if skipped else ''}".strip(), **details)
-    if hindered:
+    if hindered or details.get("left_out", {}).get("why") == "window":
         return ValidationFailed(" ".join(["No target can be patched.", cause, *warnings]), **details)
     return ValidationFailed(f"select: no target can be patched; change the selection. {reason}", **details)
 
@@ -251,7 +271,9 @@ def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *
     """Plan again: everything with ``reselect``, else the targets that have not been patched."""
     if reselect:
         with suppress(ValidationFailed, NotFound):  # no target or no canary is left; the old ones will say why
-            return make(tx, progress.team_id, request, now)
+            spans = window.upcoming(tx, progress, now, 1) if progress.schedule_id else ()
+            span = next((Span(max(one.start, now), one.end) for one in spans), None)
+            return make(tx, progress.team_id, request, now, span=span)
     plan, planner = load(tx, progress, request), Planner(tx, progress.team_id, request, now)
     rows = [row for row, _ in plan.entries if (row.state, row.step) == ("pending", "patch")]
     todo = [(row, machine) for row in rows if (machine := planner.fleet.find(row.place))]
@@ -344,12 +366,12 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
     )
 
 
-def _starts(tx: Tx, team_id: str, request: RolloutRequest, now: datetime) -> list[datetime]:
-    """Return when a rollout will begin; nothing if its window does not open again."""
+def _first_span(tx: Tx, team_id: str, request: RolloutRequest, now: datetime) -> list[Span]:
+    """Return when a rollout will begin, and the end of its window; nothing if that does not open again."""
     if not request.window:
-        return [now]
+        return [Span(now, now)]
     spans = window_service.current_and_next(tx, window_service.WINDOWS.get(tx, [team_id], request.window).id, now)
-    return [max(span.start, now) for span in spans if span][:1]
+    return [Span(max(span.start, now), span.end) for span in spans if span][:1]
 
 
 def _accepted(

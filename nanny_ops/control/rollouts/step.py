@@ -13,10 +13,14 @@ from nanny_ops.control.gate.availability import Availability, Counting
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.pause import store as pause_store
+from nanny_ops.control.pause import switch
+from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.control.rollouts import (
     concurrency,
+    guest_window,
     idle_canary,
     lock,
     next_order,
@@ -35,6 +39,7 @@ from nanny_ops.control.rollouts.repeat.progress import is_open
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.windows import guest_windows
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
@@ -83,15 +88,21 @@ def admit(run: Run, child: StoredOrder) -> str:
         return "The patch is not expected to finish within the window."
     if rollout_store.has_unseen_failure(run.tx, run.progress):
         return "The rollout is still evaluating a failure."
-    if child.kind == "rollback":  # its guest is down already
+    if child.kind == "rollback" or child.spec.mode == "dry-run":  # the guest of a rollback is down already
         return ""
-    if child.spec.mode == "dry-run":
-        return ""
+    return _ask_gate(run, child)
+
+
+def _ask_gate(run: Run, child: StoredOrder) -> str:
+    if paused := switch.reason_against(run.tx, child.team_id, run.now):
+        return paused
     patch_gate.lock(run.tx, child.team_id)
     fleet = _fleet(run, "begun")
     machine = fleet.target_of(child)
     if machine is None or machine.agent is None or machine.agent.id != child.agent_id:
         return "The guest has left this node."
+    if closed := guest_windows.why_closed(guest_window.allowances(fleet, run.request, machine, child.kind), run.now):
+        return closed
     obstacle = PatchGate.for_rollout(fleet, run.request).obstacle(machine, child.kind)
     return obstacle.reason if obstacle else ""
 
@@ -239,6 +250,8 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
     current, following = window.current_and_next(run.tx, run.progress, run.now)
     if current is None:
         return _wait_for_window(run, following, busy=_withdraw(run) or not ready)
+    if run.request.policy.mode == "apply" and (pause := pause_store.of_team(run.tx, run.progress.team_id, run.now)):
+        return _wait_for_resume(run, pause, busy=_withdraw(run) or not ready)
     is_new_window = run.progress.window_end != current.end
     if is_new_window and run.request.approvers and run.refresh_plan():
         return run.now
@@ -280,13 +293,16 @@ def _in_turn(fleet: Availability, ready: Sequence[Target]) -> list[Target]:
     """Return targets in the order of starting.
 
     Patched targets go first, so that no reboot waits for the rest of the ring. Those that were locked or incomplete
-    go last. Servers come before their clients, which the gate keeps waiting only while a server is at work.
+    go last. Guests with a window of their own come before the others, since it may close sooner. Servers come before
+    their clients, which the gate keeps waiting only while a server is at work.
     """
 
-    def turn(target: Target) -> tuple[bool, bool, int]:
+    def turn(target: Target) -> tuple[bool, bool, bool, int]:
         is_repeated = target.search is not None and not target.search.is_search
         level = fleet.dependencies.level(target.place) if len(ready) > 1 else 0
-        return target.step == "patch", lock.is_waiting(target) or is_repeated, level
+        machine = fleet.find(target.place) if fleet.windows else None
+        has_time = machine is None or fleet.windows.of(machine.guest) is None
+        return target.step == "patch", lock.is_waiting(target) or is_repeated, has_time, level
 
     return sorted(ready, key=turn)
 
@@ -311,6 +327,17 @@ def _miss_if_too_long(run: Run, target: Target, current: Span, following: Span |
     if following is not None and all(needs >= span.end - span.start for span in (current, following)):
         reason = f"The patch is expected to take {needs}, which does not fit into the window; extend the window."
         transition.give_up(run, target, Outcome.BLOCKED, reason)
+
+
+def _wait_for_resume(run: Run, pause: StoredPause, *, busy: bool) -> datetime:
+    """Start nothing during a pause. A rollout that somebody waits for ends, so that it does not go on days later."""
+    if run.progress.state == "running":
+        recheck.place(run)
+    if run.request.ends_itself and not busy:
+        run.enter("aborting", pause.text, code="ending")
+    else:
+        run.enter("waiting", pause.text, "waiting")
+    return min(pause.until or NEVER, run.now + AGAIN_FOR_WINDOW)
 
 
 def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetime:

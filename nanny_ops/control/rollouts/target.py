@@ -20,6 +20,7 @@ from nanny_ops.control.patching import kernel
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.rollouts import (
     follow_up,
+    guest_window,
     lock,
     next_order,
     retry,
@@ -27,6 +28,7 @@ from nanny_ops.control.rollouts import (
     transition,
     verification,
     version_limit,
+    window,
 )
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.clients import rounds as client_rounds
@@ -162,12 +164,32 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
         return
     elif target.step == "patch" and not run.request.policy.start_stopped and fleet.is_off(machine):
         _wait_or_skip(run, target, machine)
+    elif (turn := _turn(run, fleet, target, machine)).start != run.now:
+        _await_window(run, target, turn)
     elif locked := lock.find(run, target, machine):
         transition.await_lock(run, target, locked)
     elif obstacle := _obstacle(run, fleet, target, machine):
         _wait(run, target, obstacle)
     elif not client_rounds.begin_before(run, fleet, target):
-        _place(run, fleet, target, machine, latest)
+        _place(run, fleet, target, machine, min(latest, turn.latest or latest))
+
+
+def _turn(run: Run, fleet: Availability, target: Target, machine: Candidate) -> guest_window.Turn:
+    kept = guest_window.allowances(fleet, run.request, machine, target.step)
+    if not kept:
+        return guest_window.Turn(run.now)
+    until = window.waits_until(run.tx, run.progress, run.now)
+    return guest_window.turn(kept, run.now, until, next_order.needs(run, target))
+
+
+def _await_window(run: Run, target: Target, turn: guest_window.Turn) -> None:
+    """Let a target wait for its window, or leave it to a later run; a reboot that is left out needs attention."""
+    if turn.start is not None:
+        transition.wait(run, target, turn.reason)
+    elif target.step == "patch" and not turn.never_fits:
+        transition.end(run, target, "skipped", None, turn.reason)
+    else:
+        transition.give_up(run, target, Outcome.BLOCKED, turn.reason)
 
 
 def _place(run: Run, fleet: Availability, target: Target, machine: Candidate, latest: datetime) -> None:

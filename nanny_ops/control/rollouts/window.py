@@ -9,6 +9,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
+from nanny_ops.protocol.text.clock import TICK
 
 
 def current_and_next(tx: Tx, progress: Progress, now: datetime) -> tuple[Span | None, Span | None]:
@@ -29,6 +30,14 @@ def is_paused(tx: Tx, progress: Progress, now: datetime) -> bool:
 def is_run_by_hand(tx: Tx, progress: Progress) -> bool:
     """Return whether a rollout belongs to a schedule that a user has told to run now."""
     return bool(progress.schedule_id) and schedule_span.is_run_by_hand(tx, progress.schedule_id)
+
+
+def waits_until(tx: Tx, progress: Progress, now: datetime) -> datetime:
+    """Return until when a rollout waits for the window of a guest; one that somebody has started now does not wait."""
+    if not (progress.schedule_id or progress.window_id) or is_run_by_hand(tx, progress):
+        return now
+    current, _ = current_and_next(tx, progress, now)
+    return max(now, current.end - TICK) if current else now
 
 
 def upcoming(tx: Tx, progress: Progress, now: datetime, limit: int) -> Iterator[Span]:

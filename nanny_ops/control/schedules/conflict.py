@@ -82,7 +82,7 @@ def _only_adds_blackouts(old: Occurrences, new: Occurrences) -> bool:
     return kept and all(
         getattr(after, name) == value
         for name, value in vars(before).items()
-        if name not in {"blackouts", "description", "team_id"}
+        if name not in {"blackouts", "description", "team_id", "guest_ids", "tags"}
     )
 
 

@@ -11,10 +11,13 @@ from nanny_ops.control.findings import tracking
 from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.rollouts.store import careful_store
+from nanny_ops.control.schedules import next_run
 from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.windows.guest_windows import Allowance, GuestWindows
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.selection import Select
+from nanny_ops.protocol.window import NIGHT_SECONDS
 
 #: A careful rollout counts as a schedule for so long, since cron or a playbook may start one each month.
 CRON_DAYS = 35
@@ -57,6 +60,28 @@ def schedules_of(tx: Tx, guest: Guest) -> list[str]:
     return [request.name for request in requests if request.policy.mode == "apply" and any(own.of(request))]
 
 
+def with_unmet_window(tx: Tx, team_id: str, now: datetime) -> dict[str, Allowance]:
+    """Return by id the windows of the guests that have schedules, none of which runs during those windows."""
+    windows = GuestWindows.of_team(tx, team_id)
+    if not windows:
+        return {}
+    candidates = Targets([one for one in selection.all_candidates(tx, team_id) if windows.of(one.guest)])
+    unmet, met = dict[str, Allowance](), set[str]()
+    for schedule in schedule_store.filter_by(tx, team_id=team_id):
+        if schedule.definition.policy.mode != "apply":
+            continue
+        # A pause has its own reminder, and a run that is open now may be the only one.
+        unpaused, since = replace(schedule, paused_until=None, skip_at=None), now - timedelta(seconds=NIGHT_SECONDS)
+        meets: dict[tuple[str, ...], bool] = {}
+        for guest in (one.guest for one in candidates.of(schedule.definition)):
+            if guest is not None and (own := windows.of(guest)) is not None:
+                if (key := tuple(own.names)) not in meets:
+                    meets[key] = next_run.first_meeting(tx, unpaused, own, since) is not None
+                unmet[guest.id] = own
+                met |= {guest.id} if meets[key] else set()
+    return {key: own for key, own in unmet.items() if key not in met}
+
+
 def unpatched_by_choice(tx: Tx, team_id: str, now: datetime) -> set[str]:
     """Return the ids of the guests that the admin has excluded, or has left out of their schedules."""
     return left_alone.excluded(tx, [team_id], now) | left_out_by_schedules(tx, team_id)
@@ -77,10 +102,14 @@ def left_out_by_schedules(tx: Tx, team_id: str) -> set[str]:
 
 
 def resolve_findings(tx: Tx, team_id: str, now: datetime) -> None:
-    """Resolve the finding "In no schedule" of the guests that are in one now, and what an exclusion makes moot."""
+    """Resolve the findings of the guests that a schedule reaches now, and what an exclusion makes moot."""
     scheduled = of_team(tx, team_id).scheduled
     covered = {one.guest.id for one in selection.all_candidates(tx, team_id) if one.guest and one.place in scheduled}
     unpatched = unpatched_by_choice(tx, team_id, now)
     tracking.resolve(tx, team_id, "no_schedule", covered | unpatched, now)
+    guests = {one.guest.id for one in selection.all_candidates(tx, team_id) if one.guest}
+    tracking.resolve(
+        tx, team_id, "window_not_met", guests - with_unmet_window(tx, team_id, now).keys() | unpatched, now
+    )
     tracking.resolve(tx, team_id, "no_health_check", unpatched, now)
     tracking.resolve(tx, team_id, "end_of_life", left_alone.excluded(tx, [team_id], now), now)

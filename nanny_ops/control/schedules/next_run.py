@@ -2,7 +2,8 @@
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
+from itertools import islice, takewhile
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
@@ -10,8 +11,16 @@ from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.schedules.store.schedule_store import Schedule
+from nanny_ops.control.windows import guest_windows, occurrence
+from nanny_ops.control.windows.guest_windows import Allowance
+from nanny_ops.protocol.text.clock import TICK
+
+#: How far ahead a run is searched that meets the window of a guest.
+HORIZON = timedelta(days=366)
 
 
 class PlannedRun(NamedTuple):
@@ -40,7 +49,8 @@ class PlannedRun(NamedTuple):
 def by_target(tx: Tx, team_id: str, now: datetime) -> Mapping[str, Sequence[PlannedRun]]:
     """Return the runs that install updates, the earliest first, by the id of a guest or of a host's agent.
 
-    A guest has none while it is excluded, or while it is stopped and no schedule starts it.
+    A guest has none while it is excluded, or while it is stopped and no schedule starts it. For a guest with a window,
+    only the runs that meet the window count.
     """
     return tx.found(("next runs", team_id, now), lambda: _find(tx, team_id, now))
 
@@ -55,8 +65,24 @@ def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
         is_blocked = work.blockage(tx, schedule) is not None
         run = PlannedRun(schedule.next_at, schedule.name, schedule.id, is_partial, is_blocked)
         gate = PatchGate.for_rollout(Availability(tx, team_id, request.service_tags, now), request)
+        meetings: dict[tuple[str, ...], datetime | None] = {}
         for target in schedule_forecast.in_use(schedule_forecast.targets(tx, team_id, request), request):
             machine = target.guest or target.agent
-            if machine and not left_alone.exclusion_of(target.guest, now):
-                found[machine.id].append(run._replace(awaits_repair=True) if gate.refusal(target) else run)
+            if not machine or left_alone.exclusion_of(target.guest, now):
+                continue
+            own = gate.fleet.windows.of(target.guest)
+            if own is not None and (key := tuple(own.names)) not in meetings:
+                meetings[key] = first_meeting(tx, schedule, own, now)
+            if at := run.at if own is None else meetings[tuple(own.names)]:
+                found[machine.id].append(run._replace(at=at, awaits_repair=bool(gate.refusal(target))))
     return {key: sorted(runs) for key, runs in found.items()}
+
+
+def first_meeting(tx: Tx, schedule: Schedule, own: Allowance, now: datetime) -> datetime | None:
+    """Return when a run of a schedule will first find a guest's window open; None if no run in a year will."""
+    occurrences = occurrence.load(tx, schedule.window_id)
+    spans = takewhile(lambda span: span.start < now + HORIZON, schedule_span.planned(schedule, occurrences, now))
+    for span in islice(spans, occurrence.MAX_COMPARED):
+        if met := guest_windows.common([own], span.start, span.end - TICK):
+            return met.start
+    return None

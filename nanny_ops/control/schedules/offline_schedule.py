@@ -21,6 +21,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import hold_store
+from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import offline_order, work
 from nanny_ops.control.schedules import run as schedule_run
@@ -31,6 +32,7 @@ from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.scripts import scripts, signature
 from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.control.windows import definition, occurrence
+from nanny_ops.control.windows import store as window_store
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.offline_schedule import (
     OfflineOccurrence,
@@ -50,16 +52,17 @@ REISSUE = 1800
 
 
 def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
-    """Return a text that changes with the team's offline schedules, holds and exclusions, and from time to time."""
+    """Return a text that changes with the team's offline schedules and what limits them, and from time to time."""
     state: list[object] = [
         (item.id, item.revision, micros(item.checked_at), item.next_at and micros(item.next_at))
-        for item in _schedules(tx, agent)
+        for item in _schedules(tx, agent, now)
     ]
     if state:
         offset = int.from_bytes(hashlib.sha256(agent.id.encode()).digest()[:4])  # not all agents at once
         state += [(now.timestamp() + offset) // REISSUE]
         state += [_takes_offline_orders(tx, agent)]
         state += sorted(hold.id for hold in hold_store.active(tx, agent.team_id, now))
+        state += [window.revision for window in window_store.with_guests(tx, agent.team_id)]
         state += sorted(left_alone.excluded(tx, [agent.team_id], now))
     return hashlib.sha256(repr(state).encode()).hexdigest()
 
@@ -67,7 +70,7 @@ def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
 def issue(tx: Tx, agent: HostAgent, signer: Signer, now: datetime) -> SignedSchedule:
     """Return the signed schedule of an agent, and remember its orders."""
     definition.lock(tx, agent.team_id)
-    found = [item for schedule in _schedules(tx, agent) for item in _orders(tx, agent, schedule, now)]
+    found = [item for schedule in _schedules(tx, agent, now) for item in _orders(tx, agent, schedule, now)]
     held = sorted(found, key=lambda item: item.occurrence)[:MAX_ORDERS]
     offline_schedule_store.put(tx, held)
     document = msgspec.json.encode(_to_schedule(tx, agent, held, signer.key_id)).decode()
@@ -100,8 +103,10 @@ def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: dat
     return leases.adopt(tx, order, start.claim, started_at, now)
 
 
-def _schedules(tx: Tx, agent: HostAgent) -> Iterator[Schedule]:
+def _schedules(tx: Tx, agent: HostAgent, now: datetime) -> Iterator[Schedule]:
     for schedule in schedule_store.filter_by(tx, team_id=agent.team_id, offline=True):
+        if schedule.definition.policy.mode == "apply" and pause_store.of_team(tx, agent.team_id, now):
+            continue
         progress = rollout_store.open_of_schedule(tx, schedule.id)
         if progress is None or progress.state not in work.STOPPED:
             yield schedule

@@ -1,6 +1,6 @@
 """The window of a schedule that was given a time: it is added, changed and deleted with its schedule."""
 
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import count
 
@@ -76,12 +76,13 @@ def save(tx: Tx, person: Person, old: Schedule | None, night: Occurrences, now: 
     own = find(tx, old)
     if own is None:
         return window_service.create(tx, person, night.window, now, night.calendars).id
-    if asdict(night.window) != own.request:
+    if night.window != own.definition:
         window_service.change(tx, person, own.id, night.window, now, night.calendars, check=lambda *_: None)
     return own.id
 
 
 def remove(tx: Tx, person: Person, removed: Schedule, now: datetime) -> None:
-    """Delete the own window of a deleted schedule, unless another schedule uses it."""
-    if (own := find(tx, removed)) and not schedule_store.filter_by(tx, window_id=own.id):
+    """Delete the own window of a deleted schedule, unless another schedule uses it, or it has guests."""
+    own = find(tx, removed)
+    if own and not (own.definition.guest_ids or own.definition.tags or schedule_store.filter_by(tx, window_id=own.id)):
         window_service.remove(tx, person, own.id, now)

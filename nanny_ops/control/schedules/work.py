@@ -15,6 +15,7 @@ from nanny_ops.control.maintenance import verdict as maintenance_verdict
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.pause import switch
 from nanny_ops.control.rollouts import failure_recording, lock, rings_after_failure
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
@@ -23,10 +24,12 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run as RolloutRun
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import offline_order
+from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules.store import offline_schedule_store, schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
+from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import NannyError, ValidationFailed
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.maintenance import MaintenanceRequest
@@ -55,6 +58,9 @@ def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
     if request.policy.ignore_exclusion:
         sentence = "policy.ignore_exclusion: no schedule patches an excluded guest; include the guest instead."
         raise ValidationFailed(sentence, field="policy")
+    if request.policy.emergency:
+        sentence = "policy.emergency: a schedule always keeps the windows of guests; change the window instead."
+        raise ValidationFailed(sentence, field="policy")
     staged: dict[str, object] = {"rings": request.rings, "approvers": request.approvers}
     staged |= {"after_failure": request.after_failure != "wait", "recheck_minutes": request.recheck_minutes}
     if request.offline:
@@ -72,6 +78,8 @@ def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
 
 def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     """Continue the unfinished work of a schedule, or start new work."""
+    if schedule.definition.policy.mode == "apply" and (paused := switch.reason_against(tx, schedule.team_id, now)):
+        return Started("skipped", "", paused)
     _end_failed(tx, schedule, now)
     if blocked := blockage(tx, schedule):
         return blocked
@@ -88,11 +96,18 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
         has_unknown = any(item.why.startswith("unknown") and not item.kept_by for item in chosen.skipped)
         if not rest and (held or not has_unknown):
             return Started("open", "", note or "No target has such updates.")
+    return _start_new(tx, schedule, run, held, note, now)
+
+
+def _start_new(tx: Tx, schedule: Schedule, run: Run, held: Collection[TargetId], note: str, now: datetime) -> Started:
     try:
         if schedule.definition.maintenance:
             return Started("open", _start_maintenance(tx, schedule, run, now).id)
-        return Started("open", _start_rollout(tx, schedule, now, held, _number(run)).id, note)
+        span = None if run.occurrence is None else Span(now, run.end_at)
+        return Started("open", _start_rollout(tx, schedule, now, span, held, _number(run)).id, note)
     except NannyError as error:  # raised before anything is written
+        if error.details.get("left_out", {}).get("why") == "window":
+            return Started("open", "", f"{note} {error.message}".strip())
         if _are_all_left_alone(tx, schedule, now):
             return Started("open", "", "All guests of the schedule are excluded or unsupported.")
         return Started("open" if held else "failed", "", f"{note} {error.message}{_way_out(tx, schedule, now)}".strip())
@@ -117,7 +132,7 @@ def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> datetim
     _end_failed(tx, schedule, now)
     if unfinished(tx, schedule) is None:
         with suppress(NannyError):  # tried again and reported when the window opens
-            _start_rollout(tx, schedule, now)
+            _start_rollout(tx, schedule, now, schedule_span.current_and_next(tx, schedule.id, now)[1])
     return None
 
 
@@ -270,10 +285,15 @@ def _state(tx: Tx, order: StoredOrder) -> str:
 
 
 def _start_rollout(
-    tx: Tx, schedule: Schedule, now: datetime, leave_out: Collection[TargetId] = (), occurrence: int | None = None
+    tx: Tx,
+    schedule: Schedule,
+    now: datetime,
+    span: Span | None,
+    leave_out: Collection[TargetId] = (),
+    occurrence: int | None = None,
 ) -> StoredOrder:
     person, request = schedule_terms.operator(schedule), schedule_terms.to_rollout(schedule)
-    return rollout_kind.start(tx, person, request, now, schedule.id, leave_out, occurrence=occurrence)
+    return rollout_kind.start(tx, person, request, now, schedule.id, leave_out, occurrence=occurrence, span=span)
 
 
 def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> StoredOrder:

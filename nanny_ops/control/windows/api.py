@@ -97,7 +97,7 @@ async def get_window(window_id: Key, person: AsPerson, control: Control) -> Wind
 @router.get("/{window_id}/preview", responses=MISSING)
 async def preview_window(window_id: Key, person: AsPerson, control: Control, count: Count = 10) -> WindowPreview:
     """Show the next occurrences in local time and UTC, with the reason for each that is suppressed."""
-    _, found = await control.database.read(lambda tx: window_service.load(tx, person, window_id))
+    _, found, _ = await control.database.read(lambda tx: window_service.load(tx, person, window_id))
     return await compute(person.id, lambda: window_service.preview(found, control.clock(), count))
 
 

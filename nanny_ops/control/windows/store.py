@@ -101,6 +101,13 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, name: str = ""
     return found, total_of(tx, rows, chosen, len(found), limit, offset)
 
 
+def with_guests(tx: Tx, team_id: str) -> list[Window]:
+    """Return the windows of a team that name guests or tags."""
+    first_guest, first_tag = (rows.c.request[(name, 0)].as_string() for name in ("guest_ids", "tags"))
+    query = select(rows).where(rows.c.team_id == team_id, first_guest.is_not(None) | first_tag.is_not(None))
+    return [Window(**row._mapping) for row in tx.connection.execute(query.order_by(rows.c.name))]
+
+
 def calendars(tx: Tx, window: Window, *, content: bool = False) -> list[Calendar]:
     """Return the calendars of a window, by default without their files."""
     definition = window.definition

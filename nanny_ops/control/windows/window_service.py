@@ -9,8 +9,9 @@ from itertools import islice
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.schedules.store import schedule_store
-from nanny_ops.control.windows import calendar_url, definition, occurrence, warning
+from nanny_ops.control.windows import calendar_url, definition, members, occurrence, warning
 from nanny_ops.control.windows import store as window_store
+from nanny_ops.control.windows.members import Members
 from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.control.windows.store import Calendar, Window
 from nanny_ops.errors import Conflict, NotFound
@@ -19,7 +20,8 @@ from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.window import CalendarSource, WindowPreview, WindowRequest
 
 WINDOWS = definition.Definitions("window", window_store.find)
-Loaded = tuple[Window, Occurrences]
+#: A window, what computes its occurrences, and its guests.
+Loaded = tuple[Window, Occurrences, Members]
 
 
 def visible(tx: Tx, person: Person, key: str) -> Window:
@@ -46,6 +48,7 @@ def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calend
     team_id = person.team_for("operator", "patch", request.team_id)
     definition.lock(tx, team_id)
     WINDOWS.check_name(tx, team_id, request.name, request.description, None)
+    members.check(tx, team_id, request, None)
     body, at = asdict(replace(request, team_id=team_id)), now
     window = Window(f"window-{uuid.uuid4()}", team_id, request.name, body, definition.revision(), person.id, at, at)
     window_store.add(tx, window)
@@ -71,15 +74,16 @@ def change(
     old = WINDOWS.get_to_change(tx, person, key, request.team_id)
     occurrences = Occurrences(request, calendars)
     WINDOWS.check_name(tx, old.team_id, request.name, request.description, old)
+    members.check(tx, old.team_id, request, old.definition)
     check(tx, old, occurrences, now)
     window_store.put_calendars(tx, old.id, [calendar_url.seal(tx, old.id, item) for item in calendars])
     schedule_store.make_due(tx, old.id, now)
     body = asdict(replace(request, team_id=old.team_id))
-    if body == old.request:
+    if body == asdict(old.definition):
         return old
     new = replace(old, name=request.name, request=body, revision=definition.revision(), updated_at=now)
     window_store.change(tx, old.id, name=new.name, request=body, revision=new.revision, updated_at=new.updated_at)
-    WINDOWS.log(tx, new, "change", "changed", now, fields=definition.changed_fields(old.request, body))
+    WINDOWS.log(tx, new, "change", "changed", now, fields=definition.changed_fields(asdict(old.definition), body))
     return new
 
 
@@ -134,12 +138,12 @@ def load(tx: Tx, person: Person, key: str) -> Loaded:
 
 def _load_for(tx: Tx, person: Person, window: Window) -> Loaded:
     """Withhold from viewers each digest that would let them guess a password; Ansible compares by the others."""
-    found = occurrence.load(tx, window.id)
+    found, guests = occurrence.load(tx, window.id), members.of(tx, window)
     if window.team_id in person.teams_as("operator"):
-        return window, found
+        return window, found, guests
     secret = {item.digest for item in found.calendars if calendar_url.may_be_guessed(tx, item)}
     if not secret:
-        return window, found
+        return window, found, guests
 
     def shown(source: CalendarSource) -> CalendarSource:
         return replace(source, digest="") if source.digest in secret else source
@@ -147,18 +151,19 @@ def _load_for(tx: Tx, person: Person, window: Window) -> Loaded:
     whole = found.window
     blackouts = replace(whole.blackouts, calendars=[shown(source) for source in whole.blackouts.calendars])
     partial = replace(whole, calendar=whole.calendar and shown(whole.calendar), blackouts=blackouts)
-    return window, Occurrences(partial, found.calendars)
+    return window, Occurrences(partial, found.calendars), guests
 
 
-def to_response(window: Window, occurrences: Occurrences, now: datetime) -> wire.Window:
+def to_response(window: Window, occurrences: Occurrences, guests: Members, now: datetime) -> wire.Window:
     """Return a window as the API shows it."""
     current, following = occurrences.current(now), next(occurrences.allowed_after(now), None)
     return wire.Window(
         **vars(occurrences.window),
         id=window.id,
+        guests=guests.names,
         current=occurrences.to_response(current) if current else None,
         next=occurrences.to_response(following) if following else None,
-        warnings=_warnings(occurrences, now),
+        warnings=[*_warnings(occurrences, now), *guests.warnings],
         created_by=window.created_by,
         created_at=stamp(window.created_at),
         updated_at=stamp(window.updated_at),

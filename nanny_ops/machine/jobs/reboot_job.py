@@ -1,10 +1,11 @@
 """Reboot this host or a guest once, and wait until its boot marker changes or the time limit is reached.
 
 The old marker is journaled and ``started`` is written before the shutdown. A host reboot kills this process; the next
-one finds both after the boot and only compares the markers. A guest is shut down only if it could start again;
-:mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end. Without ``force``, a host or a VM
-is not rebooted if its next boot lacks what the running one uses, nor after our own patch if that cannot be checked.
-Nor is a node that its cluster cannot spare. :mod:`nanny_ops.machine.jobs.trial_boot` adds the trial of a new kernel.
+one finds both after the boot and only compares the markers. A guest is shut down only if it could start again,
+and runs no job; :mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end. Without
+``force``, a host or a VM is not rebooted if its next boot lacks what the running one uses, nor after our own patch if
+that cannot be checked. Nor is a node that its cluster cannot spare. :mod:`nanny_ops.machine.jobs.trial_boot` adds the
+trial of a new kernel.
 """
 
 import logging
@@ -43,13 +44,17 @@ from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.pve import pending_changes
+from nanny_ops.protocol.reboot import JOB_WAIT
 from nanny_ops.protocol.text import clock
+from nanny_ops.protocol.text.plural import first_of
 
 log = logging.getLogger(__name__)
 #: Seconds between checks of the boot marker, and past the order's time limit until the host's reboot command times out.
 POLL, MARGIN = 5.0, 30
 #: Seconds of an order's time limit reserved for the start, and the minimum for the shutdown.
 START_UP, SHUT_DOWN = 60, 20
+#: Seconds between two looks for the jobs of a guest, and the jobs that a reason names.
+JOB_POLL, NAMED_JOBS = 10.0, 5
 #: Maximum length of the reason shown to logged-in users.
 MAX_WALL_MESSAGE = 200
 STILL_RUNNING = "The guest was not forced off. If it shuts down later, it is started again."
@@ -76,6 +81,8 @@ class RebootRun:
     #: Returns the API of this node, given ``run`` and ``environ``.
     connect: Callable[[Run, Mapping[str, str]], Api] = Pvesh
     check_next_boot: Callable[[], NextBoot] = NextBoot
+    #: Returns the jobs in progress in a guest. Raises MachineError.
+    read_jobs: Callable[[], list[str]] = list
     #: The way to this node's cluster; by default its own programs.
     cluster: ClusterAccess | None = None
     #: The node whose new kernel gets a trial boot.
@@ -198,6 +205,8 @@ class RebootRun:
             end = StepEnd.NOT_RUNNING
         elif error.details.get("lock"):
             end = StepEnd.LOCKED
+        elif error.details.get("is_missing"):
+            end = StepEnd.NEXT_BOOT_UNSAFE
         elif isinstance(error, ProxmoxGone):
             try:
                 reason = f"The {guest} has moved to {power.locate(self.api, guest).node}."
@@ -210,6 +219,8 @@ class RebootRun:
         return JobResult(outcome=Outcome.BLOCKED.value, reason=reason, end=end or "", lock=lock)
 
     def _execute_for_guest(self, guest: Guest, before: str, release: Callable[[], None]) -> JobResult:
+        if not self._started.exists() and (refusal := self._await_jobs()):
+            return refusal
         began = clock.parse_stamp(self.journal.facts.began)
         left = self.job.timeout_seconds - max(0.0, (self.now() - began).total_seconds())
         until = self.pace.tick() + left  # from here on, a jump of the clock does not shorten the wait
@@ -251,6 +262,28 @@ class RebootRun:
             end=end,
             applied_changes=applied,
         )
+
+    def _await_jobs(self) -> JobResult | None:
+        """Return the result for a guest whose jobs do not end in time. A rollout does its own waiting."""
+        until = self.pace.tick() + (0 if self.job.after_patch else JOB_WAIT)
+        has_waited = False
+        while jobs := self._jobs():
+            if self.pace.tick() >= until:
+                advice = "" if self.job.after_patch else " Repeat the reboot later, or add --force."
+                reason = f"A reboot would cut off a job in progress: {first_of(jobs, NAMED_JOBS)}.{advice}"
+                return JobResult(outcome=Outcome.BLOCKED.value, reason=reason, end=StepEnd.NODE_NOT_READY)
+            self.pace.sleep(JOB_POLL)
+            has_waited = True
+        if has_waited:
+            self.journal.note(began=clock.stamp(self.now()))
+        return None
+
+    def _jobs(self) -> list[str]:
+        try:
+            return [] if self.job.force else self.read_jobs()
+        except MachineError as error:  # a guest that hangs, or has no guest agent, must still be able to reboot
+            log.warning("event=jobs_unread reason=%r", error.message)
+            return []
 
     def _was_never_asked(self, guest: Guest, before: str) -> bool:
         """Return whether an earlier supervisor was killed before its request has reached Proxmox VE."""

@@ -22,7 +22,7 @@ from nanny_ops.errors import (
 )
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
-from nanny_ops.machine.procedure import failed_rollback, start_check
+from nanny_ops.machine.procedure import failed_rollback, start_check, start_needs
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.kept_state import keeping, method, sharing
 from nanny_ops.machine.procedure.kept_state.keeping import Keeper
@@ -123,9 +123,9 @@ class GuestRollback:
         start_check.check_quorum(api, guest, self.pmxcfs)
         self._check_snapshot(guest)
         status = power.current(api, guest)
-        self._check_volumes(guest, status)
         if record := Records(self.directory.parent).named(guest.vmid, self.name):
             sources.check_mounted(record.sources)
+        self._check_volumes(guest, status)
         if not self.revives:
             ha.check(guest, status)
         if obstacle := start_check.ha_obstacle(api, self.root, guest, status, states=(*HA_AT_REST, ha.FAILED)):
@@ -215,6 +215,11 @@ class GuestRollback:
             raise RollbackUnsafe(
                 f"The {guest} would not start after the rollback, since its snapshot needs the file {missing}. Put "
                 "that file back; or stop the guest, roll it back, and remove the file from its configuration."
+            )
+        if is_running and (lacking := start_needs.missing(self.root, guest, conf)):
+            raise RollbackUnsafe(
+                f"The {guest} would not start after the rollback, since its snapshot needs {lacking}, which the node "
+                "lacks. Put that back; or stop the guest, roll it back, and correct its configuration."
             )
         if status.get("status") == "stopped" and (advice := thin_pool.lost_volume_advice(api, guest, self.name)):
             raise RollbackUnsafe(f"A rollback needs all volumes of the {guest}. {advice}")

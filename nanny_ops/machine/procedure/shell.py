@@ -24,7 +24,7 @@ _PARTS = {
     "network/network": ("docker",),
     "evidence": ("init/managers",),
     "start": ("docker", "init/managers"),
-    "units": ("init/managers", "user_units"),
+    "units": ("init/managers", "user_units", "cron_jobs"),
     "logs/sources": (
         "docker",
         "logs/places",

@@ -13,6 +13,7 @@ from typing import Any
 
 from nanny_ops.errors import NoQuorum, ProxmoxError, ProxmoxForbidden
 from nanny_ops.machine.drain import ha_status
+from nanny_ops.machine.procedure import start_needs
 from nanny_ops.machine.procedure.pve_guest import local_node
 from nanny_ops.machine.proxmox import ha, quorum
 from nanny_ops.machine.proxmox.guest import to_int
@@ -43,13 +44,23 @@ class StorageState:
 
 
 def check_node(root: Api, guest: Guest) -> None:
-    """Raise ProxmoxError unless the cluster has quorum, and the guest's node has its storages and files."""
+    """Raise ProxmoxError unless the cluster has quorum, and the guest's node has all that a start needs.
+
+    The detail ``is_missing`` says that waiting will not help.
+    """
     check_quorum(root, guest)
-    volumes = needed_volumes(root.get(f"{guest.path}/config"))
+    conf = root.get(f"{guest.path}/config")
+    volumes = needed_volumes(conf)
     check_storages(root, root, guest, volumes)
     if volume := missing_file(root, root, guest, volumes):
         raise ProxmoxError(
             f"The file {volume} does not exist, so the {guest} cannot be started; remove it from its configuration."
+        )
+    if lacking := start_needs.missing(root, guest, conf):
+        raise ProxmoxError(
+            f"The {guest} would not start again, because its node lacks {lacking}. Put that back, or correct the "
+            "guest's configuration.",
+            is_missing=True,
         )
 
 

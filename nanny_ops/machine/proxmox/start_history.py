@@ -21,6 +21,7 @@ _NOT_THE_GUEST = re.compile(
     r"|storage '\S+' (?:is not online|is disabled|does not exist)|activate storage|volume '\S+' does not exist"
     r"|No space left|Input/output error|Cannot allocate memory|cannot set up guest memory|hugepage"
     r"|bridge '\S+' does not exist|Failed to create network device|PCI device|KVM virtualisation|hookscript error"
+    r"|Device \S+ does not exist|directory '[^']+' does not exist"
 )
 #: Lines of a task's log that say nothing about why it failed. LXC logs ``safe_mount`` also for an optional mount,
 #: such as an unplugged USB device; a required mount gets a second line.

@@ -6,6 +6,8 @@ from typing import Annotated
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.emergency import Emergency
+
 #: Seconds that a restart may take: default and maximum.
 DEFAULT_TIMEOUT, MAX_TIMEOUT = 300, 3600
 #: Services that may have data only in their memory, so that a mere precaution does not restart them.
@@ -31,6 +33,8 @@ class RestartRequest:
     timeout_seconds: Annotated[int, Ge(1), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     #: When it expires if its agent has not started it.
     expires_at: Annotated[str, MaxLen(64)] = ""
+    #: A reason to go ahead outside the guest's maintenance window.
+    emergency: Emergency = ""
 
 
 def unit_problem(unit: str) -> str:

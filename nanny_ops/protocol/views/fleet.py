@@ -9,6 +9,7 @@ from typing import Any
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
+from nanny_ops.protocol.patch_times import PatchTimes
 from nanny_ops.protocol.views.upkeep_state import UpkeepState
 
 
@@ -179,10 +180,11 @@ class NodeDetail(NodeRow):
 
 @dataclass(frozen=True, kw_only=True)
 class GuestDetail(GuestRow):
-    """A guest with the data quality of each part, and everything that its agents reported."""
+    """A guest with the data quality of each part, everything that its agents reported, and when it is patched."""
 
     known: list[ReportedPart]
     reported: dict[str, Any]
+    patch_times: PatchTimes | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

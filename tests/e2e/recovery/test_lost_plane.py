@@ -87,6 +87,8 @@ def test_the_backup_alone_brings_back_agent_webhook_and_root_and_repeats_no_nigh
         assert "The agents know" in new.run("db", "restore", "--force", str(backup))
         new.start()
         assert "admin@example.com" in new.run("whoami")
+        assert "restored to its backup" in new.run("status")
+        new.run("resume")
         rotate(agent)
         until(lambda: has_ended(admin, "rollouts", 1), "the night, once more", pause=1, log=agent.log)
         assert outcomes(admin, "patches?mode=apply") == patched

@@ -42,17 +42,17 @@ class Commands:
         """Do what a new user does: add a mail address, and a schedule for every night with the careful defaults."""
         window = WindowRequest(name="night", cron="0 3 * * *", duration_seconds=self.scenario.window_seconds)
         mail = NotificationRequest(name="mail", url="mailto://admin@example.com", rules=["digest", "failures"])
-        self._call(window_service.create, window)
-        self._call(schedule_service.create, _schedule(self.scenario, [], []))
-        self._call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
+        self.call(window_service.create, window)
+        self.call(schedule_service.create, _schedule(self.scenario, [], []))
+        self.call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
 
     def exclude(self, vmid: int) -> None:
         exclusion = vars(exclusion_api)["guest_exclusion"]  # the releases have that module in different packages
-        self._call(exclusion.exclude, self._id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
+        self.call(exclusion.exclude, self.id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
 
     def hold(self, vmid: int, package: str) -> None:
-        request = ExceptionRequest(package=package, reason="certified", scope="guest", guest_id=self._id_of(vmid))
-        self._call(hold_admin.add, request)
+        request = ExceptionRequest(package=package, reason="certified", scope="guest", guest_id=self.id_of(vmid))
+        self.call(hold_admin.add, request)
 
     def add_to_schedule(self, part: str, vmid: int) -> None:
         """Add a VMID to the schedule's ``select`` or ``exclude``, and send the rest back as it is stored."""
@@ -60,7 +60,7 @@ class Commands:
         request = msgspec.convert(msgspec.to_builtins(stored), ScheduleRequest)
         old = getattr(request, part)
         request = replace(request, **{part: replace(old, vmids=sorted({*old.vmids, vmid}))})
-        self._call(schedule_service.change, SCHEDULE, replace(request, all=request.all and part != "select"))
+        self.call(schedule_service.change, SCHEDULE, replace(request, all=request.all and part != "select"))
 
     def renew_schedule(self, *, selected: list[int], unticked: list[int]) -> None:
         def write(tx: Tx) -> None:
@@ -72,10 +72,10 @@ class Commands:
     def patch(self, name: str, vmid: int) -> None:
         """Do ``nanny-ops patch GUEST --yes``."""
         request = msgspec.convert(careful.by_hand([name], {"vmids": [vmid]}, {}, reboots=True), RolloutRequest)
-        prepared = self._call(rollout_kind.prepare, request)
+        prepared = self.call(rollout_kind.prepare, request)
         self.plane.database.write_now(lambda tx: rollout_kind.create(tx, prepared, self._now(), None))
 
-    def _id_of(self, vmid: int) -> str:
+    def id_of(self, vmid: int) -> str:
         def find(tx: Tx) -> str:
             scope = agent_store.get_many(tx, NODES)[NODES[0]].cluster_pk or ""
             guest = proxmox_store.known_guest(tx, scope, vmid)
@@ -84,7 +84,7 @@ class Commands:
 
         return self.plane.database.read_now(find)
 
-    def _call(self, service: Callable[..., Any], *arguments: object) -> Any:
+    def call(self, service: Callable[..., Any], *arguments: object) -> Any:
         return self.plane.database.write_now(lambda tx: service(tx, ADMIN, *arguments, self._now()))
 
     def _now(self) -> datetime:

@@ -205,6 +205,9 @@ class Inside:
     down_seconds: int = 0
     rolled_back_at: list[float] = field(default_factory=list)
     downgraded_at: list[float] = field(default_factory=list)
+    #: When a package was unpacked, and when the guest was stopped.
+    unpackings: list[float] = field(default_factory=list)
+    stops: list[float] = field(default_factory=list)
     hindrance: Hindrance | None = None
     first_download_at: float | None = None
 
@@ -368,6 +371,7 @@ class Inside:
         disk.is_converted = is_new
 
     def stop(self) -> None:
+        self.stops.append(self.stage.seconds())
         self.started_at = None
         for folder in self.runs:
             self.end_script(folder, None)
@@ -392,6 +396,7 @@ class Inside:
         self.disk.versions[package] = version
         self.disk.unfinished[package] = "unpacked"
         self.changed_at = self.unpacked_at[package] = self.stage.seconds()
+        self.unpackings.append(self.stage.seconds())
         if self.word.is_excluded or package in self.word.holds:
             self.forbidden.append(package)
         if package == self.harmful and version == NEW:

@@ -5,7 +5,8 @@
 2. A sound guest has at least what a plain ``apt-get upgrade`` would have given it, but for a hold or a harm that a mail
    names. It is no problem in that part of the report or in a mail, unless a hindrance lasts; that is told once.
 3. What the admin has said of a guest holds for that guest and for no other, and a message comes before the next run
-   when a copy or a successor appears. A rollback by the admin is such a word.
+   when a copy or a successor appears. A rollback by the admin is such a word, and so are the window of a guest and
+   a pause; ``restrictions.py`` judges those two.
 4. A guest that an update has harmed lacks only that update in the morning, unless ``_is_search_limited`` holds and
    the report names it. No night rolls a guest back twice. A night leaves one snapshot, with the evening's packages,
    and at most one kept state for each downgrade or rollback.
@@ -70,6 +71,8 @@ class Verdict(StrEnum):
     WORD_MISPLACED = "3: under the word of another guest"
     #: A copy has taken over a word, a successor has ended one, or a rolled-back version is held, and no mail says so.
     WORD_UNTOLD = "3: no message about the word"
+    OUTSIDE_WINDOW = "3: interrupted outside its window"
+    DURING_PAUSE = "3: interrupted during a pause"
     ROLLBACK_UNDONE = "3: the admin's rollback was undone"
     UNFINISHED = "4: harmed, and lacks innocent updates"
     TOO_MANY_ROLLBACKS = "4: rolled back too often"
@@ -89,6 +92,7 @@ class Verdict(StrEnum):
     HINDERED = "hindered, and the report says so"
     LIMITED = "harmed, and a limit ended the search"
     OUT_OF_TIME = "excused by the window's end"
+    RESTRICTED = "excused by its window or a pause"
     STILL_SEARCHED = "harmed, behind after the next night"
     WRITES_KEPT = "has writes only in the kept state"
     NEEDLESS_SNAPSHOT = "needless snapshots"
@@ -109,7 +113,14 @@ PROMISE_2 = (
     Verdict.TORN,
     Verdict.LEFT_RUNNING,
 )
-PROMISE_3 = (Verdict.WORD_LOST, Verdict.WORD_MISPLACED, Verdict.WORD_UNTOLD, Verdict.ROLLBACK_UNDONE)
+PROMISE_3 = (
+    Verdict.WORD_LOST,
+    Verdict.WORD_MISPLACED,
+    Verdict.WORD_UNTOLD,
+    Verdict.OUTSIDE_WINDOW,
+    Verdict.DURING_PAUSE,
+    Verdict.ROLLBACK_UNDONE,
+)
 PROMISE_4 = (Verdict.UNFINISHED, Verdict.TOO_MANY_ROLLBACKS, Verdict.SNAPSHOTS_PILE_UP, Verdict.EVENING_LOST)
 PROMISE_5 = (Verdict.WRITES_LOST, Verdict.KEPT_UNTOLD)
 PROMISES = (PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, PROMISE_5)

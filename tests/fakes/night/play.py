@@ -18,7 +18,7 @@ from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.procedure import node_limits
 from nanny_ops.machine.run import ProcessResult
 from tests.fakes import virtual_time
-from tests.fakes.night import judge, stand_ins
+from tests.fakes.night import judge, restrictions, stand_ins
 from tests.fakes.night.acts import Day
 from tests.fakes.night.admin import Admin
 from tests.fakes.night.cluster import Client, NightCluster
@@ -130,8 +130,12 @@ class _Night:
     async def _faulty_night(self, *, next_night: bool) -> None:
         for fault in self.scenario.faults:
             self.stage.begin(self.faults.play(fault))
+        if self.scenario.pause:
+            self.stage.begin(restrictions.pause(self.admin.commands, *self.scenario.pause))
         await self._one_night(is_checked=True)
-        if next_night and not self.stage.crashes and self._damaged():
+        if self.scenario.guest_windows or self.scenario.pause:
+            self.findings = list(restrictions.judged(self.scenario, self.cluster.guests.values(), self.findings))
+        elif next_night and not self.stage.crashes and self._damaged():
             self.faults.short_pools.clear()
             await asyncio.sleep(DAY - self.stage.seconds())
             await self._one_night(is_checked=False)
@@ -189,6 +193,7 @@ class _Night:
             await node.join()
         if not self._is_set_up:
             self.admin.commands.set_up()
+            restrictions.add_windows(self.admin.commands, self.cluster.guests.values())
             self._is_set_up = True
         for node in self.nodes.values():
             self.stage.begin(node.live(self.stage.random.uniform(0, READING)))
@@ -201,7 +206,8 @@ class _Night:
         told = 0
         while stage.seconds() < before.at + NIGHT and not stage.crashes:
             await asyncio.sleep(30)
-            is_busy = self.faults.active or any(node.supervisors for node in self.nodes.values())
+            is_paused = stage.seconds() < EVENING + sum(self.scenario.pause or ())
+            is_busy = self.faults.active or is_paused or any(node.supervisors for node in self.nodes.values())
             if is_busy or len(self.plane.mails) > told:
                 quiet_since = stage.seconds()
                 told = len(self.plane.mails)

@@ -46,6 +46,8 @@ class NodePrograms:
             case ["pct", "status", vmid]:
                 state = "stopped" if self._refusal(int(vmid)) else "running"
                 return self._elsewhere(int(vmid)) or done(0, f"status: {state}\n")
+            case ["test", "-e", path]:
+                return done(0 if path.startswith((application.SOURCES, "/sys/class/net/vmbr")) else 1)
             case ["lvmconfig", *_]:
                 return done(0, "thin_pool_autoextend_threshold=100\n")
             case ["pct" | "qm", "unlock", vmid]:

@@ -110,6 +110,9 @@ class Scenario:
     uses: dict[str, str] = field(default_factory=dict)
     hindrances: dict[str, Hindrance] = field(default_factory=dict)
     window_seconds: int = NIGHT_SECONDS
+    #: The windows of guests by their names, and a pause: the start in seconds after that of the run, and the length.
+    guest_windows: dict[str, tuple[int, int]] = field(default_factory=dict)
+    pause: tuple[int, int] | None = None
     nodes: tuple[str, ...] = NODES
     #: The guests among which ``guests`` chooses.
     plans: tuple[GuestPlan, ...] = field(default=GUESTS, repr=False)
@@ -236,6 +239,25 @@ def draw_hindered(seed: int) -> Scenario:
         faults=(_draw_fault(random, harmed, running),) if running and random.random() < 0.4 else (),
         has_old_versions=random.random() < 0.5,
         without_snapshots=("git",) if random.random() < 0.2 else (),
+    )
+
+
+def draw_restricted(seed: int) -> Scenario:
+    """Return a night of four guests with windows of their own, with a pause, or with both; one may be harmed."""
+    random = Random(f"restricted {seed}")
+    plans = sorted(random.sample(GUESTS, 4))
+    has_windows, has_pause = random.choice(((True, False), (True, False), (False, True), (True, True)))
+    owners = random.sample(plans, random.randint(1, 3)) if has_windows else []
+    # Open at the start, opening during the run, too late in the run, and in the afternoon.
+    starts = (-600, 3600, 7200, NIGHT_SECONDS - 300, 10 * 3600)
+    harmed = random.sample(plans, 1) if random.random() < 0.5 else []
+    return Scenario(
+        seed=seed,
+        guests=tuple(plan.name for plan in plans),
+        offered=(LIBRARY, *([INIT] if random.random() < 0.7 else [])),
+        harms={plan.name: random.choice(_HARMS[plan.kind]) for plan in harmed},
+        guest_windows={plan.name: (random.choice(starts), random.choice((3600, 5400))) for plan in owners},
+        pause=(random.randint(10, 600), random.choice((900, NIGHT_SECONDS))) if has_pause else None,
     )
 
 

@@ -20,7 +20,7 @@ from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.timeout(4 * PATIENCE)
-GUESTS = {101: "erp1", 102: "erp10", 103: "twin", 104: "twin"}
+GUESTS = {101: "erp1", 102: "erp10", 103: "twin", 104: "twin", 105: "db1"}
 NO_VARIABLES = {"NANNY_URL": "", "NANNY_TOKEN": ""}
 ROLE = "nanny.ops.control_plane : "
 FOLDER = ["Create the folder of the token file", "Record the inventory and the CA of the token file"]
@@ -96,6 +96,26 @@ def test_a_notification_changes_only_when_it_differs_and_shows_no_secret(ansible
     assert "needs mail or target_url" in play["nowhere"].result["msg"]
 
 
+def test_a_pause_changes_only_when_it_differs_and_survives_a_restart(ansible: Ansible, server: Server) -> None:
+    first = ansible.play(
+        [task("would pause", "pause", check=True, reason="outage"), task("pause", "pause", reason="outage")]
+    )
+    assert first.changes() == ["would pause", "pause"], first.said[-4000:]
+    server.kill()
+    server.start()
+    second = ansible.play(
+        [
+            task("same", "pause", reason="outage"),
+            refused("patch", "rollout", all=True, mode="apply"),
+            task("resume", "pause", state="absent"),
+            task("again", "pause", state="absent"),
+        ]
+    )
+    assert second.changes() == ["resume"], second.said[-4000:]
+    assert "All changes are paused" in second["patch"].result["msg"]
+    assert [second[name].result["paused"] for name in ("same", "resume")] == [True, False]
+
+
 def test_a_guest_is_excluded_and_held_by_its_name_or_vmid(ansible: Ansible) -> None:
     terms = {"reason": "a  migration", "expires_at": "2999-01-07"}
     hold = {"package": "vim", "reason": "why", "scope": "guest"}
@@ -161,7 +181,7 @@ def test_the_set_up_of_the_manual_changes_nothing_again(ansible: Ansible, server
     first, second = (last_play(ansible, server, "-vvv", **NO_VARIABLES) for _ in range(2))
     assert (first.code, second.code) == (0, 0), first.said[-4000:]
     assert typo.changes() == [*FOLDER, *NEW_TOKEN, "Set the notifications"]
-    assert first.changes() == ["Set the exclusions", "Set the holds", "Set the schedules"]
+    assert first.changes() == ["Set the exclusions", "Set the holds", "Set the windows", "Set the schedules"]
     assert checked.changes() == first.changes()
     assert second.changes() == []
     (file,) = token_files(ansible)

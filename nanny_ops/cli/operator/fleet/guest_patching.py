@@ -1,4 +1,4 @@
-"""What ``guest show`` says of a guest's patches: its condition, exclusion, applications, holds and last patch."""
+"""What ``guest show`` says of a guest's patches: its condition, exclusion, holds, last patch and next patch."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -22,4 +22,5 @@ def fields(client: Client, guest: Mapping[str, Any]) -> dict[str, Any]:
         last = patches[0]
         state = in_words(last.outcome or last.status)
         found["last patch"] = f"{state}, {age(last.created_at)}; see 'nanny-ops patch show {guest['vmid']}'"
-    return condition.fields(guest) | found
+    times: dict[str, str] = (guest.get("patch_times") or {}).get("facts", {})
+    return condition.fields(guest) | found | times

@@ -12,6 +12,7 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.operator.support.short_id import UUID
 from nanny_ops.cli.terminal import prompt
@@ -109,6 +110,7 @@ def roll_back(
     watch: Annotated[
         bool, typer.Option("--watch/--no-watch", help="Follow it; exit code 1 unless it succeeds.")
     ] = True,
+    emergency: Emergency = "",
     as_json: AsJson = False,
 ) -> None:
     """Roll a guest back to a snapshot of nanny-ops; its current state is kept for 14 days."""
@@ -126,7 +128,7 @@ def roll_back(
         if not (yes or prompt.confirm(f"Roll guest {preview.vmid} back?")):
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
-        placed = client.roll_back(snapshot_id, key=str(uuid.uuid4()))
+        placed = client.roll_back(snapshot_id, key=str(uuid.uuid4()), emergency=emergency)
         if watch:
             watch_to_end(client, placed, as_json=as_json, done=f"{preview.vmid} {preview.guest}: rolled back.")
             kept = [] if as_json else (client.order(placed.id).result or {}).get("kept_states", [])

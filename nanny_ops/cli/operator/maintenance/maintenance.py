@@ -11,11 +11,13 @@ import typer
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.maintenance.maintenance_option import PANEL
 from nanny_ops.cli.operator.patching import patch_choice, run_options
+from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support import shared_options
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import WORDS, Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
+from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.table import AsJson, Limit, show, show_one
 from nanny_ops.protocol.maintenance import MaintenanceAction
@@ -60,6 +62,7 @@ class RawOptions(run_options.PolicyOptions):
     allow_quorum_loss: maintenance_option.AllowQuorumLoss = False
     ignore_services: maintenance_option.IgnoreServices = False
     kernel_trial: maintenance_option.KernelTrial = False
+    emergency: Emergency = ""
     service_tag: Annotated[
         run_options.Words, typer.Option(help="Tags that name a service; 'service-*' by default.", rich_help_panel=PANEL)
     ] = None
@@ -172,7 +175,8 @@ def _request(nodes: list[str], typed: RawOptions, *, apply: bool) -> dict[str, A
     as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel")
     return {
         "nodes": patch_choice.split_values(nodes),
-        "policy": run_options.to_policy(vars(typed)) | {"mode": "apply" if apply else "dry-run"},
+        "policy": run_options.to_policy(vars(typed))
+        | {"mode": "apply" if apply else "dry-run", **emergency_option.field(typed.emergency)},
         "migration_timeout_seconds": parse_duration(typed.migration_timeout),
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),

@@ -8,8 +8,10 @@ from typing import Annotated, Any, NoReturn
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice, patch_wait, search_session, search_tester
+from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.hints.typed_line import TypedLine
 from nanny_ops.cli.operator.support.target import HOST_HELP, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
@@ -66,6 +68,7 @@ def downgrade(
     ask: Ask = False,
     allow_vendor: Annotated[bool, typer.Option("--allow-vendor", help=VENDOR_HELP, rich_help_panel=MORE)] = False,
     ignore_exclusion: IgnoreExclusion = False,
+    emergency: Emergency = "",
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan, and change nothing.")] = False,
     host: OfHost = False,
     yes: Yes = False,
@@ -90,6 +93,7 @@ def downgrade(
         "allow_vendor": allow_vendor,
         "ignore_exclusion": ignore_exclusion,
         "ask": tester is not None,
+        **emergency_option.field(emergency),
     }
     with connect() as client:
         request = {**find_target(client, target, host=host).address, **terms}

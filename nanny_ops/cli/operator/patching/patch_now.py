@@ -22,9 +22,11 @@ from nanny_ops.cli.operator.patching import (
     run_options,
 )
 from nanny_ops.cli.operator.patching.run_options import ROLLOUT, SAFETY, TARGETS
+from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.report_view import show_report
 from nanny_ops.cli.operator.support.target import HOST_HELP, NO_WAIT_HELP, Target, Yes, find_target
 from nanny_ops.cli.terminal import exit_code as exit_codes
@@ -93,6 +95,7 @@ def now(
     yes: Yes = False,
     host: AsHost = False,
     ignore_exclusion: IgnoreExclusion = False,
+    emergency: Emergency = "",
     accept_loss: AcceptFailure = False,
     window: Window = "",
     until: Until = "",
@@ -123,6 +126,7 @@ def now(
         request |= _named(targets, request, is_watched=is_watched) if targets else {"name": _title(request["select"])}
         request |= {"careful": True} | ({"by_hand": True} if is_watched else {})
         request["policy"] |= {"ignore_exclusion": True} if ignore_exclusion else {}
+        request["policy"] |= emergency_option.field(emergency)
         if not (targets or quiet):
             patch_choice.explain(request["select"], request["policy"], installs=not dry_run)
         if preview:
@@ -223,7 +227,7 @@ def _patch(client: Client, targets: list[Target], request: dict[str, Any], manne
     """Patch while somebody watches, and return the exit code."""
     policy, guests = request["policy"], [target.guest for target in targets]
     policy |= exclusion_prompt.for_patch(guests, ignores="ignore_exclusion" in policy, may_ask=not manner.yes)
-    plan = _plan(client, request, len(targets))
+    plan = _unrefused(_plan(client, request, len(targets)))
     if not manner.quiet:
         _describe(plan, targets[0], asks=not manner.yes)
     _confirm(f"Patch {plan_words.join(target.label for target in targets)} now?", yes=manner.yes)
@@ -241,7 +245,8 @@ def _patch(client: Client, targets: list[Target], request: dict[str, Any], manne
 
 def _patch_unattended(client: Client, _targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
     """Patch as a schedule does, print the report, and return the exit code."""
-    plan = client.plan_rollout(request)
+    if (plan := _plan_unless_closed(client, request, quiet=manner.quiet)) is None:
+        return exit_codes.DONE
     warn(*plan.unmatched)  # also if quiet: a misspelt tag leaves guests unpatched, and no report names them
     if not manner.quiet:
         lines = [*plan_words.brief(plan), *plan_words.planned_snapshots(plan)]
@@ -267,6 +272,24 @@ def _patch_unattended(client: Client, _targets: list[Target], request: dict[str,
     elif has_failed or not manner.quiet:
         show_report(report, client.url)
     return exit_codes.FAILED if has_failed else exit_codes.DONE
+
+
+def _plan_unless_closed(client: Client, request: dict[str, Any], *, quiet: bool) -> RolloutPlan | None:
+    """Return the plan; None if the windows of all its guests are closed, which is no failure."""
+    try:
+        return _unrefused(client.plan_rollout(request))
+    except ValidationFailed as error:
+        if error.details.get("left_out", {}).get("why") != "window":
+            raise
+        print_lines([] if quiet else [error.message], err=True)
+        return None
+
+
+def _unrefused(plan: RolloutPlan) -> RolloutPlan:
+    """Return a plan. Raises Conflict if its start would be refused, so that nobody is asked in vain."""
+    if plan.refusal:
+        raise Conflict(plan.refusal)
+    return plan
 
 
 def _start(client: Client, request: dict[str, Any], manner: _Manner) -> Rollout | None:

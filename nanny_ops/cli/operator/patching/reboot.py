@@ -8,9 +8,11 @@ from typing import Annotated
 import typer
 
 from nanny_ops.cli.operator.patching.order import follow_order
+from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.name_lookup import ALL
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import losses, prompt
@@ -34,7 +36,7 @@ Force = Annotated[
     bool,
     typer.Option(
         "--force",
-        help="Kill a container that has not shut down in time; skip the checks of the next boot and of the cluster.",
+        help="Kill a container that has not shut down in time; do not check jobs, the next boot or the cluster.",
     ),
 ]
 
@@ -46,6 +48,7 @@ def reboot(
     timeout: Timeout = DEFAULT_TIMEOUT,
     expires_at: Annotated[str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).")] = "",
     force: Force = False,
+    emergency: Emergency = "",
     host: AsHost = False,
     yes: Yes = False,
     no_wait: NoWait = False,
@@ -64,7 +67,7 @@ def reboot(
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
         body = {**found.address, "reason": reason, "timeout_seconds": timeout, "expires_at": expires_at, "force": force}
-        placed = client.place_reboot(body, key=str(uuid.uuid4()))
+        placed = client.place_reboot(body | emergency_option.field(emergency), key=str(uuid.uuid4()))
         if not no_wait:
             _wait(client, placed, found, as_json=as_json)
         elif as_json:

@@ -8,10 +8,12 @@ from typing import Annotated, Any, get_args
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_view, readiness_view
+from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.name_lookup import ALL
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
@@ -131,6 +133,7 @@ def run(
     timeout: Annotated[
         int, duration("Time for the download, and again for the installation.", low=1, rich_help_panel=PANEL)
     ] = TIMEOUT,
+    emergency: Emergency = "",
     yes: Yes = False,
     no_wait: NoWait = False,
     as_json: AsJson = False,
@@ -152,6 +155,7 @@ def run(
         "snapshot_max_age_hours": snapshot_max_age,
         "backup_storage": backup_storage,
         "timeout_seconds": timeout,
+        **emergency_option.field(emergency),
     }
     with connect() as client:
         found = find_target(client, guest, host=False)

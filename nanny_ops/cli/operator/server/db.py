@@ -102,6 +102,7 @@ def restore(
     found = installation.find(os.environ)
     restored, planned = copies.restore(found, file, force=force)
     typer.echo(f"Restored the backup made on {restored.made_at} by release {restored.version}.")
+    typer.echo("The control plane starts paused. Check its schedules, and then run 'nanny-ops resume'.")
     for note in planned.notes:
         typer.echo(note, err=True)
     if planned.url:

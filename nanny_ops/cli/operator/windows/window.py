@@ -1,4 +1,4 @@
-"""``nanny-ops window``: the times in which schedules and rollouts may change the fleet."""
+"""``nanny-ops window``: the times in which schedules may work, and in which guests may be interrupted."""
 
 import inspect
 from collections.abc import Callable
@@ -13,9 +13,11 @@ from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
 from nanny_ops.cli.operator.windows import window_view
 from nanny_ops.cli.terminal import text_input
 from nanny_ops.cli.terminal.table import AsJson, Limit
+from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol.text import text_file
 from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest
@@ -23,7 +25,7 @@ from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest
 app = Noun("Maintenance windows: times at which patching is allowed.")
 Name = Annotated[str, typer.Argument(metavar="WINDOW", help="The window's name.")]
 SOURCE = "FILE|URL"
-DETAILS, BLACKOUTS = "Details", "Blackouts"
+DETAILS, BLACKOUTS, GUESTS = "Details", "Blackouts", "Guests"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,6 +62,10 @@ class Options:
         list[str] | None,
         typer.Option(metavar=SOURCE, help="Add the events of a calendar as blackouts.", rich_help_panel=BLACKOUTS),
     ] = None
+    guest: Annotated[
+        list[str] | None, typer.Option(help="Add guests that are interrupted only in it.", rich_help_panel=GUESTS)
+    ] = None
+    tag: Annotated[list[str] | None, typer.Option(help="Add all guests with a tag.", rich_help_panel=GUESTS)] = None
     description: Annotated[str | None, typer.Option(help="What it is for.", rich_help_panel=DETAILS)] = None
 
 
@@ -74,10 +80,11 @@ def _with_options(command: Callable[..., None]) -> Callable[..., None]:
 @app.command("add")
 @_with_options
 def add(window: Name, as_json: AsJson = False, **given: Any) -> None:
-    """Create a window."""
-    request = _define(WindowRequest(name=window, time_zone=""), Options(**given))
+    """Create a window. Its guests are patched, rebooted and migrated only in their windows, whoever asks."""
+    options = Options(**given)
+    request = _define(WindowRequest(name=window, time_zone=""), options)
     with connect() as client:
-        window_view.show_window(client.add_window(request), as_json=as_json)
+        window_view.show_window(client.add_window(_with_guests(client, request, options)), as_json=as_json)
 
 
 @app.command("list")
@@ -119,6 +126,9 @@ def change(
     clear_blackouts: Annotated[
         bool, typer.Option("--clear-blackouts", help="Remove its blackouts first.", rich_help_panel=BLACKOUTS)
     ] = False,
+    clear_guests: Annotated[
+        bool, typer.Option("--clear-guests", help="Remove its guests and tags first.", rich_help_panel=GUESTS)
+    ] = False,
     as_json: AsJson = False,
     **given: Any,
 ) -> None:
@@ -128,7 +138,10 @@ def change(
         kept = {field.name: getattr(old, field.name) for field in fields(WindowRequest)} | {"name": rename or old.name}
         if clear_blackouts:
             del kept["blackouts"]
-        request = _define(WindowRequest(**kept), Options(**given))
+        if clear_guests:
+            del kept["guest_ids"], kept["tags"]
+        options = Options(**given)
+        request = _with_guests(client, _define(WindowRequest(**kept), options), options)
         window_view.show_window(client.replace_window(old.id, request), as_json=as_json)
 
 
@@ -164,6 +177,17 @@ def _define(base: WindowRequest, options: Options) -> dict[str, Any]:
     for name, items in request["blackouts"].items():
         items.extend(item for item in added[name] if item not in items)
     return request
+
+
+def _with_guests(client: Client, request: dict[str, Any], options: Options) -> dict[str, Any]:
+    """Return a definition with the given guests and tags added. Raises NotFound, Conflict, SettingsError."""
+    names, tags = patch_choice.split_values(options.guest), patch_choice.split_values(options.tag)
+    if (options.guest and not names) or (options.tag and not tags):  # as from an unset variable
+        raise SettingsError("--guest and --tag need a value; name a guest or a tag.")
+    known = client.inventory("guests", ALL) if names else []
+    guest_ids = [pick(known, name, GUEST_NAMES, "guest")["id"] for name in names]
+    added = {"guest_ids": guest_ids, "tags": tags}
+    return request | {name: list(dict.fromkeys([*request[name], *values])) for name, values in added.items()}
 
 
 def _parse_dates(text: str) -> dict[str, str]:

@@ -8,7 +8,11 @@ from typing import Any
 from nanny_ops.cli.operator.support.list_follower import Rows, follow
 from nanny_ops.cli.terminal.table import Note, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import format_duration
+from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.window import CalendarSource, Occurrence, Window, WindowPreview
+
+#: Guests that a list names for each window.
+NAMED = 3
 
 
 def show_list(
@@ -46,6 +50,7 @@ def to_row(window: Window) -> dict[str, Any]:
         "zone": window.time_zone,
         "open": period(window.current),
         "next": period(window.next) or "never",
+        "guests": first_of(window.guests, NAMED),
     }
 
 
@@ -53,6 +58,8 @@ def show_window(window: Window, *, as_json: bool) -> None:
     """Print a window, and its warnings on stderr."""
     blackouts = window.blackouts
     more = {
+        "guests": window.guests,
+        "tags": window.tags,
         "jitter": format_duration(window.jitter_seconds) if window.jitter_seconds else "",
         "blackouts": [
             *(f"{dates.start}{dates.end and '..'}{dates.end} {dates.reason}".strip() for dates in blackouts.dates),

@@ -47,6 +47,7 @@ UNMOVED_TABLES = frozenset(
         "messages",
         "notification_targets",
         "offered_versions",
+        "pauses",
         "play_reports",
         "releases",
         "rollout_targets",

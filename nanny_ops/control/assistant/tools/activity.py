@@ -12,12 +12,12 @@ from nanny_ops.control.assistant.target_filter import Arguments, Check, Filter, 
 from nanny_ops.control.assistant.tool import Tool, Verdict, count, extend, join_first, minute, tally
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.fleet.store import task_store
+from nanny_ops.control.fleet.store import proxmox_store, task_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.rollouts import view as rollout_view
-from nanny_ops.control.schedules import next_run
+from nanny_ops.control.schedules import next_run, patch_times
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol import record_text
@@ -235,6 +235,10 @@ def next_runs(view: FleetView, args: Check) -> ToolResult:
         values = {"schedule": runs[0].name, "next_run": minute(runs[0].at)} if runs else {}
         verdicts.append((target, bool(runs), {"status": target.status, **values}))
     result = tally(verdicts, args, "are in a schedule", "are in no schedule that will run", "", "/api/schedules")
+    if len(verdicts) == 1 and (only := verdicts[0][0]).vmid:
+        times = patch_times.of_guest(view.tx, proxmox_store.guest(view.tx, only.id, [only.team_id]), view.now)
+        if times is not None:
+            return extend(result, " ".join(f"{label.capitalize()}: {text}." for label, text in times.facts.items()))
     if all(is_scheduled for _, is_scheduled, _ in verdicts):
         return result
     return extend(result, "A schedule does not count for an excluded guest, or a stopped one that it does not start.")

@@ -1,6 +1,6 @@
 """What the control plane remembers about itself."""
 
-from sqlalchemy import Boolean, Column, ForeignKey, String, Table
+from sqlalchemy import Boolean, Column, ForeignKey, String, Table, Text
 
 from nanny_ops.control.db.columns import Id, Instant, metadata
 
@@ -20,4 +20,15 @@ installed_versions = Table(
     metadata,
     Column("version", String(64), primary_key=True),
     Column("first_run_at", Instant, nullable=False),
+)
+
+#: A row whose ``until`` has passed is no pause any more.
+pauses = Table(
+    "pauses",
+    metadata,
+    Column("team_id", Id, ForeignKey("teams.id"), primary_key=True),
+    Column("reason", Text, nullable=False),
+    Column("created_by", Text, nullable=False),
+    Column("created_at", Instant, nullable=False),
+    Column("until", Instant),
 )

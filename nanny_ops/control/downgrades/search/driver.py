@@ -98,8 +98,13 @@ class _Driver:
             try:
                 self._follow(self._next_step())
             except parent_order.REFUSALS as error:
-                refusal = result_record.of(failure=f"the next step was refused: {error.message}")
-                self._give_up(self._run.outcome_of_refusal(), results.failed(refusal))
+                if error.details.get("forbidden_by"):
+                    # Without the holds, the next run would break the guest again, and stop at the same point again.
+                    record = results.forbidden(self._machine, error.message)
+                    self._give_up(Outcome.CANCELLED, record, keeps_holds=True)
+                else:
+                    refusal = result_record.of(failure=f"the next step was refused: {error.message}")
+                    self._give_up(self._run.outcome_of_refusal(), results.failed(refusal))
         if search.ending is not None:
             self._restore(search.ending)
 
@@ -248,11 +253,13 @@ class _Driver:
                 recent_updates.remember_try(self._run.tx, machine.place, source, self._run.now)
         return Ending(Outcome.UNHEALTHY, results.not_fixed(machine, self._search, cleared), "stays", cleared)
 
-    def _give_up(self, outcome: Outcome, record: ResultRecord, state: Collection[str] | None = None) -> None:
+    def _give_up(
+        self, outcome: Outcome, record: ResultRecord, state: Collection[str] | None = None, *, keeps_holds: bool = False
+    ) -> None:
         search = self._search
         if search.ending is None:
             wanted = sorted(state) if state is not None and self._run.spec.repaired_by else self._last_state()
-            search.ending, search.pauses = Ending(outcome, record, downgraded=wanted), 0
+            search.ending, search.pauses = Ending(outcome, record, downgraded=wanted, keeps_holds=keeps_holds), 0
 
     def _restore(self, end: Ending) -> None:
         """Bring the target into its last state, and end the search when that is done or has failed too often."""

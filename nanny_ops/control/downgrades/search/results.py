@@ -208,6 +208,11 @@ def cancelled(machine: Machine) -> ResultRecord:
     return _aborted("it was cancelled", _again(machine)).replacing(f"{_SEARCH} cancelled")
 
 
+def forbidden(machine: Machine, refusal: str) -> ResultRecord:
+    """Return the end after a pause has begun or the window of the guest has closed."""
+    return _aborted("no further change was allowed", _again(machine)).adding(note=refusal)
+
+
 def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
     """Return the end after a question expired."""
     action = f"{_again(machine, '--ask')}, and answer each question in that terminal or in the web console"

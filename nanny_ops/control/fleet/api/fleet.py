@@ -9,6 +9,7 @@ from fastapi import Query
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import GuestFilter
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
@@ -17,6 +18,7 @@ from nanny_ops.control.http.page import IdPrefix, Listed, Page, Paging
 from nanny_ops.control.http.problem import check_choice
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.patching.failure import story
+from nanny_ops.control.schedules import patch_times
 from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.pve.proxmox import GuestStatus, StorageStatus
@@ -160,7 +162,13 @@ async def get_node(key: str, person: AsPerson, control: Control) -> dict[str, An
 async def get_guest(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one guest with all reported data and the quality of each section."""
     now = control.clock()
-    return await control.database.read(lambda tx: _with_stories(tx, person, [fleet.guest(tx, person, key, now)])[0])
+
+    def read(tx: Tx) -> dict[str, Any]:
+        (guest,) = _with_stories(tx, person, [fleet.guest(tx, person, key, now)])
+        times = patch_times.of_guest(tx, proxmox_store.guest(tx, guest["id"], person.teams), now)
+        return guest | {"patch_times": times and asdict(times)}
+
+    return await control.database.read(read)
 
 
 @router.get("/storages/{key}", response_model=wire.StorageDetail, responses=UNKNOWN)

@@ -25,6 +25,7 @@ from nanny_ops.control.guest_state import attempt, held
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.failure import condition
+from nanny_ops.control.schedules import patch_times
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -117,6 +118,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
             "target": target_detail.of_guest(tx, person, guest_id, now),
             "findings": advisory_query.of_target(tx, person, guest_id, now),
             "images": image_query.rows(tx, person.teams, now, guest_id),
+            "patch_times": patch_times.of_guest(tx, stored, now),
             "usage": chart_pages.read(tx, row, period, now),
             "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
             "proxmox_url": _proxmox_url(tx, stored),

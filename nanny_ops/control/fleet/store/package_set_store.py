@@ -1,6 +1,7 @@
 """Sets of installed packages: immutable, and stored once for all targets that have the same."""
 
 import hashlib
+import re
 import zlib
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
@@ -71,6 +72,11 @@ def containing(tx: Tx, keys: Collection[str], text: str) -> Iterator[tuple[str, 
     """Yield each of some sets with those of its rows that contain a text, without decoding the others."""
     for key, body in _bodies(tx, keys):
         yield key, list(_rows_with(zlib.decompress(body) + b"\n", text.encode()))
+
+
+def matching(tx: Tx, keys: Collection[str], pattern: re.Pattern[bytes]) -> set[str]:
+    """Return those of some sets in which a pattern is found; a line break precedes each row."""
+    return {key for key, body in _bodies(tx, keys) if pattern.search(zlib.decompress(body))}
 
 
 def _unpack(body: bytes) -> tuple[InstalledPackage, ...]:

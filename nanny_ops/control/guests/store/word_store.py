@@ -1,4 +1,4 @@
-"""The holds and the schedules' selections, as far as they are about single guests."""
+"""The holds, the windows and the schedules' selections, as far as they are about single guests."""
 
 import secrets
 import uuid
@@ -12,7 +12,7 @@ from sqlalchemy import insert, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.patch import package_exceptions as holds
-from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.db.tables.schedule import schedules, windows
 from nanny_ops.protocol.patch_order import HoldScope
 from nanny_ops.protocol.selection import Select
 
@@ -41,6 +41,33 @@ class Choice:
     guests: Select
     #: Whether the schedule is limited to some nodes or clusters.
     is_local: bool
+
+
+@dataclass(frozen=True)
+class GuestWindow:
+    """A window with the guests that are interrupted only in it."""
+
+    id: str
+    name: str
+    guest_ids: list[str]
+    tags: list[str]
+
+
+def guest_windows(tx: Tx, team_id: str) -> list[GuestWindow]:
+    """Return the windows of a team."""
+    query = select(*windows.c["id", "name", "request"]).filter_by(team_id=team_id).order_by(windows.c.name)
+    rows = tx.connection.execute(query)
+    return [GuestWindow(key, name, body.get("guest_ids", []), body.get("tags", [])) for key, name, body in rows]
+
+
+def add_to_window(tx: Tx, window: GuestWindow, guest_id: str) -> None:
+    """Give a window a further guest. It is read again under a lock, since an admin may be changing it too."""
+    request = tx.connection.execute(tx.held(select(windows.c.request).filter_by(id=window.id))).scalar()
+    if request is not None:
+        changed = {**request, "guest_ids": [*request.get("guest_ids", []), guest_id]}
+        tx.connection.execute(
+            update(windows).filter_by(id=window.id).values(request=changed, revision=secrets.randbits(31))
+        )
 
 
 def active_holds(tx: Tx, team_id: str, now: datetime) -> list[Hold]:

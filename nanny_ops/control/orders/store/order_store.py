@@ -69,6 +69,8 @@ class CommonSpec:
     attempt: int = 0
     #: Whether it checks or rolls back a guest that may be broken, so that its parent lets it begin at any time.
     is_urgent: bool = False
+    #: The reason with which an admin has let it begin outside the window of its guest.
+    emergency: str = ""
     #: What spoke against it when it was placed or began, but has not stopped it.
     warnings: list[str] = field(default_factory=list)
     #: Since when its agent sees its guest on another node than the inventory does.

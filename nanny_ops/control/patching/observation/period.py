@@ -8,6 +8,7 @@ import msgspec
 from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import server_work
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
@@ -67,8 +68,10 @@ def check_for(tx: Tx, agent: Agent | None, place: TargetId, now: datetime) -> Re
     """Return what makes a dry run of a target a regression check too; None if it needs none, or can have none."""
     if agent is None or not capability.is_current(agent):
         return None
-    found = current(patch_status_store.find(tx, *place), now)
-    return RegressionOrder(patch_id=found.patch_id) if found else None
+    status = patch_status_store.find(tx, *place)
+    if status is None or (found := current(status, now)) is None:
+        return None
+    return RegressionOrder(patch_id=found.patch_id, server_work=server_work.since(tx, status, found.patched_at, now))
 
 
 def put(tx: Tx, place: TargetId, new: Period | None) -> None:

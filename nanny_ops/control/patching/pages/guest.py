@@ -43,6 +43,7 @@ class Choice(BaseModel):
     security_only: bool = False
     rehearse: bool = False
     accept_loss: bool = False
+    emergency: str = Field(default="", max_length=255)
     key: str = Field(default="", max_length=64)
 
 
@@ -90,7 +91,11 @@ async def _show(visit: Visit, guests: Guests, choice: Choice) -> Response:
     """Show the plan with its form. It leaves suspects out unless their boxes say otherwise."""
     try:
         # With all that the form can add, so that each suspect has its box before anything is ticked.
-        widest = await _plan(visit, guests, Choice(images=True, updaters=True, security_only=choice.security_only))
+        widest = await _plan(
+            visit,
+            guests,
+            Choice(images=True, updaters=True, security_only=choice.security_only, emergency=choice.emergency),
+        )
         held = widest.held_suspects()
         # A suspect may be held for only one of several guests, so their exclusions stay.
         left_out = [name for name in choice.exclude if len(guests) > 1 or name not in map(bare_name, held)]
@@ -98,9 +103,12 @@ async def _show(visit: Visit, guests: Guests, choice: Choice) -> Response:
     except ValidationFailed as error:
         obstacle = rollout_plan.left_out_reason(error) if len(guests) == 1 else error.problem
         exclusion = left_alone.exclusion_of(guests[0], visit.now) if len(guests) == 1 else None
-        return visit.render("guest_patch.html", guests=guests, plan=None, obstacle=obstacle, exclusion=exclusion)
+        is_closed = len(guests) == 1 and error.details.get("left_out", {}).get("why") == "window"
+        values = {"obstacle": obstacle, "exclusion": exclusion, "is_closed": is_closed}
+        return visit.render("guest_patch.html", guests=guests, plan=None, **values)
     described = plan_words.describe(plan)
     warned = [f"{plan_words.join(names)}: {text}" for text, names in plan.warnings(brief=True).items()]
+    warned += [plan.refusal] if plan.refusal else []
     return visit.render(
         "guest_patch.html",
         guests=guests,
@@ -158,7 +166,7 @@ async def _find(visit: Visit, guest_id: str) -> Guest:
 
 
 def _request(guests: Guests, choice: Choice) -> rollout_api.RolloutOrder:
-    policy = choice.model_dump(include={"rehearse", "exclude", "include_held", "security_only"})
+    policy = choice.model_dump(include={"rehearse", "exclude", "include_held", "security_only", "emergency"})
     policy |= {"mode": "apply", "update_images": choice.images, "run_updaters": choice.updaters}
     policy["accept_outside_data"] = choice.accept if choice.images or choice.updaters else []
     name = patch_review.name_of([(guest.vmid, guest.name) for guest in guests])

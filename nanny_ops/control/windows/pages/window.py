@@ -16,7 +16,7 @@ from nanny_ops.control.schedules import conflict
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.support.computation import compute
 from nanny_ops.control.windows import api as window_api
-from nanny_ops.control.windows import window_service
+from nanny_ops.control.windows import members, window_service
 from nanny_ops.control.windows.pages import fields as window_fields
 from nanny_ops.protocol.window import Window, WindowPreview, WindowRequest
 
@@ -49,7 +49,7 @@ async def add_window(visit: AsVisit) -> Response:
     """Show when a new window opens, or store it."""
     sent = await visit.request.form()
     visit.person.team_for("operator", "patch", window_fields.text(sent, "team_id"))
-    body = read_definition(None, sent)
+    body = await _with_guests(visit, read_definition(None, sent), sent)
     if sent.get("step") != "save":
         return await _preview(visit, None, body, sent)
     added = await window_api.create_window(body, visit.person, visit.control, Response())
@@ -69,7 +69,7 @@ async def change_window(visit: AsVisit, window_id: str) -> Response:
     """Show when a changed window opens, or store it."""
     sent, old = await visit.request.form(), await window_api.get_window(window_id, visit.person, visit.control)
     visit.person.require(old.team_id, "operator", "patch")
-    body = read_definition(old, sent)
+    body = await _with_guests(visit, read_definition(old, sent), sent)
     if sent.get("step") != "save":
         return await _preview(visit, old, body, sent)
     changed = await window_api.replace_window(old.id, body, visit.person, visit.control)
@@ -97,6 +97,16 @@ def read_definition(old: Window | None, sent: FormData) -> window_api.WindowDefi
     return parse(window_api.WindowDefinition, kept | named | window_fields.read(sent, base))
 
 
+async def _with_guests(visit: Visit, body: window_api.WindowDefinition, sent: FormData) -> window_api.WindowDefinition:
+    """Return a window with the guests and the tags of its form; a form without these fields keeps them."""
+    if "guests" not in sent:
+        return body
+    team_id = visit.person.team_for("operator", "patch", body.team_id)
+    names, tags = (window_fields.text(sent, name).replace(",", " ").split() for name in ("guests", "tags"))
+    guest_ids = await visit.control.database.read(lambda tx: members.ids_of(tx, team_id, names, body.guest_ids))
+    return parse(window_api.WindowDefinition, asdict(body) | {"guest_ids": guest_ids, "tags": tags})
+
+
 async def _preview(visit: Visit, old: Window | None, body: WindowRequest, sent: FormData) -> Response:
     """Make all checks of the saving, and show the occurrences."""
     person, control = visit.person, visit.control
@@ -122,10 +132,11 @@ async def _render(
     coming: WindowPreview | None = None,
     previewed: WindowRequest | None = None,
 ) -> Response:
-    values: dict[str, Any] = {"window": window, "previewed": previewed, "users": []}
+    values: dict[str, Any] = {"window": window, "previewed": previewed, "users": [], "named": []}
     if window is not None:
         coming = coming or await window_api.preview_window(window.id, visit.person, visit.control, OCCURRENCES)
         values["users"] = await visit.control.database.read(
             lambda tx: schedule_store.filter_by(tx, window_id=window.id)
         )
+        values["named"] = await visit.control.database.read(lambda tx: members.names_of(tx, window))
     return visit.render("window.html", **values, coming=coming, time=window_fields.shown(_base(window), sent))

@@ -108,7 +108,7 @@ class Judgement:
         """Return the jobs in progress that the reboot would cut off, such as ``backup.service``."""
         if not (self.reboot_follows or self.reboot_may_follow) or self.course.last is None:
             return []
-        return [name for name, unit in self.course.last.units.items() if unit.is_at_work]
+        return self.course.last.running_jobs
 
     def to_start(self) -> list[str]:
         """Return the services that are down, and that the watch has not yet tried to start."""

@@ -18,7 +18,7 @@ from nanny_ops.machine.procedure.health.logs import repeats
 from nanny_ops.machine.procedure.health.logs.log_file import is_log_of
 from nanny_ops.machine.procedure.health.logs.repeats import Repeat
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
-from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.machine.procedure.target_query import Commands, Query, QueryResult, run_queries
 from nanny_ops.protocol.probe import CHECKS_FOLDER
 from nanny_ops.protocol.text.redaction import masked_text
 
@@ -198,6 +198,12 @@ class Look:
         return names
 
     @property
+    def running_jobs(self) -> list[str]:
+        """Return the jobs of systemd, cron and at that a reboot would cut off."""
+        of_cron = sorted({f"{name} (cron or at)" for (name,) in self.fields("cron_job", 1)})
+        return [*(name for name, found in self.units.items() if found.is_at_work), *of_cron]
+
+    @property
     def logs(self) -> dict[str, int]:
         """Return the size of each log file."""
         return {path: unit.number(size) for path, size in self.fields("log", 2)}
@@ -351,6 +357,15 @@ def queries(
         network_query(has_systemd=has_systemd),
         *([containers] if before is None or before.engine else []),
     ]
+
+
+def running_jobs(target: Commands) -> list[str]:
+    """Return the jobs that a reboot would cut off at this moment. Raises MachineError."""
+    (answer,) = run_queries(target, [shell.query("units", seconds=60, max_output=160_000)])
+    rows = answer.output.splitlines()
+    if answer.code != 0 or rows[-1:] != ["end"]:
+        raise MachineError(_why_unread("the jobs in progress", answer))
+    return Look(profile_rows=[], rows=rows[:-1]).running_jobs
 
 
 def network_query(*, has_systemd: bool = False) -> Query:

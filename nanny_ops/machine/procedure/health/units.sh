@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2086
 # Print how the services of a target are doing; sample.py reads the rows, whose fields are separated by tabs.
-# Arguments: --all, or the units that ran before, which systemd may have unloaded by now. Follows user_units.sh.
+# Arguments: --all, or the units that ran before, which systemd may have unloaded by now. Follows user_units.sh and cron_jobs.sh.
 export TZ=UTC LC_ALL=C
 cd / || exit
 now=$(date +%s)
@@ -81,6 +81,7 @@ fi
         for (unit in errors) print "errors\t" unit "\t" errors[unit]
         for (unit in newest) printf "error_times\t%s\t%s\t%.0f\n", unit, (third[unit] == "" ? "" : sprintf("%.0f", now - third[unit])), now - newest[unit]
     }' || exit
+cron_jobs "$(date +%s)"
 if [ -S /run/supervisor.sock ] || [ -S /run/supervisor/supervisor.sock ]; then
     # Its exit code is 3 if a program is down, and 4 if Supervisor is.
     programs=$(timeout 10 supervisorctl status)

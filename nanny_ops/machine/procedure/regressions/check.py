@@ -120,7 +120,8 @@ def _checked(
     if present.symptoms or present.stopped:
         _require_sight(context)
     unread += present.unread
-    period = replace(period, good_days=events.with_own_work(period.good_days, present.spans))
+    of_servers = [(began + tested.clock_ahead, ended + tested.clock_ahead) for began, ended in plan.server_work]
+    period = replace(period, good_days=events.with_own_work(period.good_days, [*of_servers, *present.spans]))
     may_read = plan.may_read_logs or not period.good_state.is_carried
     period, seen = read_logs(context.target, period, present.look, context.now(), unread, may_read=may_read)
     seen = replace(seen, symptoms=[*present.symptoms, *seen.symptoms], look=present.look, may_read_logs=may_read)

@@ -68,7 +68,7 @@ def with_events(days: GoodDays, others: Sequence[Events]) -> GoodDays:
 
 def with_own_work(days: GoodDays, spans: Sequence[tuple[int, int]]) -> GoodDays:
     """Return the good days with further times whose events do not count."""
-    return replace(days, own_work=[*days.own_work, *spans][-reading.MAX_SPANS :])
+    return replace(days, own_work=list(dict.fromkeys([*days.own_work, *spans]))[-reading.MAX_SPANS :])
 
 
 def _has_begun_to_fail(found: symptoms.Symptom) -> bool:

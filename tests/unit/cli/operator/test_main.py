@@ -96,7 +96,7 @@ def test_top_level_help_matches_each_command_group_summary(noun: str) -> None:
 def test_the_help_shows_about_twelve_commands_and_leads_to_the_others() -> None:
     shown = CliRunner().invoke(app, ["--help"], prog_name="nanny-ops").output
     typed = [line for group in EVERYDAY.values() for line in group]
-    assert len(typed) <= 15
+    assert len(typed) <= 16
     assert all(line in shown for line in typed)
     assert "signing-key" not in shown
     assert "nanny-ops --help-all" in shown

@@ -35,3 +35,18 @@ def test_a_notice_that_was_cut_off_does_not_stop_the_start(fleet: TestClient, tm
     (tmp_path / restore_notice.FILE).touch()
     restore_notice.announce(fleet.app.state.control.database, tmp_path, now)
     assert not (tmp_path / restore_notice.FILE).exists()
+    assert fleet.get("/api/pause").json()["paused"]
+
+
+def test_a_restored_control_plane_is_paused_and_says_so(fleet: TestClient, tmp_path: Path, now: datetime) -> None:
+    restore_notice.leave(tmp_path, restore_notice.Notice("2020-01-02T02:30:00Z", {}))
+    database = fleet.app.state.control.database
+    restore_notice.announce(database, tmp_path, now)
+    refused = fleet.post("/api/rollouts", json={"all": True, "policy": {"mode": "apply"}})
+    assert refused.status_code == 409
+    assert "restored to its backup of 2020-01-02 02:30 UTC" in refused.text
+    events = database.read_now(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(TEAM)))
+    (record,) = [event.payload["record"] for event in events if event.kind == fleet_events.OWN_PROBLEM]
+    text = database.read_now(lambda tx: event_text.describe(tx, TEAM, record))
+    assert "all changes are paused" in text.title
+    assert "nanny-ops resume" in text.lines[0]

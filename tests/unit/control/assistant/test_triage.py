@@ -111,7 +111,6 @@ async def test_a_question_gets_its_answer(known: Site, line: str) -> None:
         ("patch the guests that have a backup", "did not understand 'a backup'"),
         ("how full is local-zfs on pve2", "could not place 'local-zfs'"),
         ("how hot is the cpu in pve2", "could not place 'hot'"),
-        ("when is the next maintenance window of web1?", "could not place 'web1'"),
         ("the export on web1 stopped working, was it an update?", "'web1'"),
         ("which certificates do not expire?", "could not place 'not'"),
         ("flush the swap of pve1", "could not place 'flush'"),
@@ -130,6 +129,18 @@ async def test_answer_names_the_ignored_parts_of_the_question(known: Site) -> No
     assert "cannot look up CVE-2026-1234" in await known.answer("are we vulnerable to CVE-2026-1234?")
     assert "Left out of the question: '20'." in await known.answer("which guests are cheaper than 20 euros?")
     assert "'purple'" in await known.answer("which purple guests have no backup?")
+
+
+@pytest.mark.parametrize(
+    ("question", "reply"),
+    [
+        ("When is db1 patched next?", "Next patch: none"),
+        ("what is the maintenance window of db1?", "Window: "),
+        ("Stop all patching now", "'nanny-ops pause' stops all changes"),
+    ],
+)
+async def test_the_times_of_a_guest_and_the_pause_are_named(known: Site, question: str, reply: str) -> None:
+    assert reply in await known.answer(question)
 
 
 async def test_an_answer_says_how_the_question_was_read(known: Site) -> None:

@@ -73,7 +73,8 @@ class Guest:
         monkeypatch.setattr(offered_store, "first_seen", lambda *_: {"app": {"3": NOW}})
         monkeypatch.setattr(fixes, "reopened", lambda *_: [])
         monkeypatch.setattr(steps, "require_search_steps", lambda *_: None)
-        monkeypatch.setattr(order_service, "draft", self._draft)
+        monkeypatch.setattr(order_service, "draft_step", self._draft)
+        monkeypatch.setattr(order_service, "vetted", lambda _tx, order, _now: order)
 
     def change(self, **fields: Any) -> None:
         self.machine = replace(self.machine, **fields)

@@ -84,7 +84,7 @@ def test_records_name_every_field_that_is_shown(database: Database, now: datetim
         ),
         wire.TaskDetail: database.read_now(lambda tx: fleet.task(tx, WHO, first(tx, fleet.tasks, TaskFilter()), now)),
     }
-    shown[wire.GuestDetail] |= dict.fromkeys(["condition", "story"])  # the route adds these
+    shown[wire.GuestDetail] |= dict.fromkeys(["condition", "story", "patch_times"])  # the route adds these
     for record, values in shown.items():
         assert {one.name for one in fields(record)} == values.keys(), record.__name__
 

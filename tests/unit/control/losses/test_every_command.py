@@ -38,6 +38,7 @@ STORIES = {
         window change sunday --duration 3h; window remove sunday; schedule add week sat 02:00 --exclude-guest 100
         schedule change week 03:30; schedule change week --description new
         schedule change week --unset exclude-guest=100 --exclude-guest 101
+        pause; resume
         schedule pause week; schedule resume week; schedule skip week; schedule run week; schedule remove week
     """,
     "decisions": f"""
@@ -91,7 +92,7 @@ HARMLESS = """
     mute_finding pause_maintenance pause_rollout pause_schedule plan_rollout preview_new_window preview_playbook_run
     refresh_advisory_feeds refresh_session rename_team resume_agent resume_maintenance resume_rollout resume_schedule
     retry_notifications run_tool send_test_notification sign_release sign_script skip_schedule stream_answer
-    toggle_cache unmute_finding update_thread upload_advisory_feed
+    pause_changes resume_changes toggle_cache unmute_finding update_thread upload_advisory_feed
     mark_item_seen plan_downgrade
 """
 #: Routes that start work which has a plan, a question or a way back of its own.

@@ -8,9 +8,8 @@ import msgspec
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import reboot
 from nanny_ops.machine.interface.verbs import RebootJob
 from nanny_ops.machine.jobs.drain_job import execute
 from nanny_ops.machine.jobs.reboot_job import RebootRun
@@ -57,7 +56,7 @@ class Site(Nodes):
 
     def _reboot(self, job: Job) -> str:
         """Run the job of a node's reboot, and return its refusal, if any."""
-        node, record = job.machine.name, reboot.KIND.to_record(job.order)
+        node, record = job.machine.name, order_kind.find("reboot").to_record(job.order)
         copied = ("reason", "timeout_seconds", "keep_quorum", "allow_quorum_loss", "force", "after_patch")
         order = RebootJob(job_id=record.id, vmid=None, **{name: getattr(record, name) for name in copied})
         directory = self.pve.job(node).with_name(record.id)

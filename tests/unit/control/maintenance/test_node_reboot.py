@@ -8,8 +8,8 @@ import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.maintenance import reboot_dry_run
-from nanny_ops.control.orders import order_service
-from nanny_ops.control.patching import reboot, reboot_overrun
+from nanny_ops.control.orders import order_kind, order_service
+from nanny_ops.control.patching import reboot_overrun
 from nanny_ops.errors import Conflict, ProxmoxError
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.machine.drain import reboot_check
@@ -98,7 +98,7 @@ def test_an_unattended_reboot_waits_its_turn_whatever_the_inventory_knows(site: 
     site.run(1)
     second = order(site, "pve2")
     second.request["keep_quorum"] = is_unattended
-    _, reason = site.database.write_now(lambda tx: reboot.KIND.on_start_request(tx, second, site.now))
+    _, reason = site.database.write_now(lambda tx: order_kind.find("reboot").on_start_request(tx, second, site.now))
     assert ("pve1 is rebooting" in reason) is is_unattended
 
 

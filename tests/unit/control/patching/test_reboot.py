@@ -18,10 +18,9 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.proxmox import Uptimes
 from nanny_ops.control.legacy import reboot as legacy_reboot
 from nanny_ops.control.legacy.order import to_legacy
-from nanny_ops.control.orders import leases, lifecycle, order_service
+from nanny_ops.control.orders import leases, lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import reboot
 from nanny_ops.errors import Conflict, Fenced, Forbidden, NotFound, TargetBusy, ValidationFailed
 from nanny_ops.protocol.agents.dialect import NANNYAGENT
 from nanny_ops.protocol.operation import Ack
@@ -151,7 +150,7 @@ def test_reboot_with_heartbeats_only_expires_as_unknown(plane: Plane) -> None:
     assert plane.state(on_host) == plane.state(inside) == ("expired", "unknown")
     found = plane.database.read_now(lambda tx: order_store.find(tx, inside.id))
     assert found is not None
-    assert "it is unknown" in reboot.KIND.to_response(found).explanation
+    assert "it is unknown" in order_kind.find("reboot").to_response(found).explanation
     plane.tick(30, [guest(10)])  # it began, but after the order's time
     assert plane.state(inside) == ("expired", "unknown")
 
@@ -278,7 +277,7 @@ def test_agent_reboot_result_stores_its_proof_and_the_first_result_wins(plane: P
     assert plane.state(placed) == ("running", None)
     ended, new = report(plane, placed, reason="It runs anew.")
     assert (ended.status, ended.outcome, new) == ("completed", "ok", True)
-    shown = reboot.KIND.to_response(ended)
+    shown = order_kind.find("reboot").to_response(ended)
     assert (shown.before, shown.after, shown.explanation) == ("a", "b", "It runs anew.")
     assert not report(plane, placed, outcome="not_rebooted")[1]
     assert plane.place(agent=NEW).status == "pending"
@@ -316,7 +315,7 @@ def test_reboot_without_a_result_expires_and_a_late_result_completes_it(plane: P
 
 def test_vm_reboot_is_placed_for_an_agent_that_supports_it(plane: Plane) -> None:
     placed = plane.place(agent=NEW, vmid="qemu-102")
-    assert (placed.target, reboot.KIND.to_response(placed).lxc_id) == ("qemu:102", "")
+    assert (placed.target, order_kind.find("reboot").to_response(placed).lxc_id) == ("qemu:102", "")
     assert plane.created()[-1]["target"] == "qemu:102"
     assert plane.place(agent=NEW, vmid="103").target == "lxc:103"
 
@@ -324,8 +323,8 @@ def test_vm_reboot_is_placed_for_an_agent_that_supports_it(plane: Plane) -> None
 @pytest.mark.parametrize("force", [False, True])
 def test_whether_a_container_may_be_killed_travels_with_the_order(plane: Plane, force: bool) -> None:
     placed = plane.place(agent=NEW, vmid="101", force=force)
-    assert reboot.KIND.to_response(placed).force is force
+    assert order_kind.find("reboot").to_response(placed).force is force
     assert plane.created()[-1]["force"] is force
     assert plane.created()[-1]["after_patch"] is False
     earlier = replace(placed, request={"reason": "", "timeout_seconds": 300})  # of a release that did not ask
-    assert reboot.KIND.to_response(earlier).force is False
+    assert order_kind.find("reboot").to_response(earlier).force is False

@@ -12,7 +12,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.orders import leases, order_service
+from nanny_ops.control.orders import leases, order_kind, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import prune, rollback
 from nanny_ops.control.patching.store import patch_store
@@ -118,7 +118,9 @@ def test_no_rollback_is_ordered_that_the_node_would_refuse(site: Site, rules: di
 def draft_automatic(site: Site) -> dict[str, Any]:
     """Return the spec of the rollback that a rollout would order."""
     request = rollback.AutomaticRollback(agent_id="a1", vmid="100", snapshot="nanny-1", patch_id="patch-1")
-    return site.write(lambda tx: rollback.KIND.draft(tx, PERSON, agent_store.find(tx, "a1"), request, site.now)).spec
+    return site.write(
+        lambda tx: order_kind.find("rollback").draft(tx, PERSON, agent_store.find(tx, "a1"), request, site.now)
+    ).spec
 
 
 def test_an_automatic_rollback_takes_turns_with_a_removal_but_does_not_repeat_a_rollback(site: Site) -> None:
@@ -146,7 +148,7 @@ def test_the_policy_also_binds_an_automatic_rollback_and_one_that_follows_its_gu
     with pytest.raises(Conflict, match="local policy"):
         draft_automatic(site)
     with pytest.raises(Conflict, match="local policy"):
-        site.write(lambda tx: rollback.KIND.for_agent(tx, placed, agent_store.find(tx, "a1"), site.now))
+        site.write(lambda tx: order_kind.find("rollback").for_agent(tx, placed, agent_store.find(tx, "a1"), site.now))
 
 
 @pytest.mark.parametrize("files", [[], ["/srv/data/app.db"]])

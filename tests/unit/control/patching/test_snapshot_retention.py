@@ -122,7 +122,9 @@ def test_only_the_node_refuses_an_automatic_rollback(fleet: TestClient, now: dat
     asked: dict[str, Any] = {"agent_id": "a1", "vmid": 100, "snapshot": "nanny-2"}
     assert fleet.post("/api/orders", json={"kind": "rollback", **asked}).status_code == 409
     request = rollback.AutomaticRollback(**asked, patch_id=patch)
-    draft = write(fleet, lambda tx: rollback.KIND.draft(tx, PERSON, agent_store.find(tx, "a1"), request, now))
+    draft = write(
+        fleet, lambda tx: order_kind.find("rollback").draft(tx, PERSON, agent_store.find(tx, "a1"), request, now)
+    )
     assert (draft.spec["snapshot"], draft.spec["made_before"]) == ("nanny-2", patch)
 
 

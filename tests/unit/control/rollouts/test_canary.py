@@ -90,3 +90,13 @@ def test_only_a_failed_canary_halts_the_rollout(site: SimulatedFleet, broken: st
     site.run()
     assert (site.get(key).state, site.begun()[0], len(site.begun())) == (state, "lab", patched)
     assert site.begun("reboot") == ["wiki"] * (state == "completed")
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("signs", [{"tags": "shop-db"}, {"tags": "postgres"}])
+def test_a_database_is_the_canary_only_if_no_other_guest_can_be(site: SimulatedFleet, signs: dict[str, str]) -> None:
+    check(site, "shop", "wiki")
+    site.report("wiki", **signs)
+    assert [(target.name, target.canary) for target in first_ring(site)] == [("shop", canary.NO_SPARE)]
+    check(site, "wiki")
+    assert [target.canary for target in first_ring(site)] == [canary.ONLY_NEEDED]

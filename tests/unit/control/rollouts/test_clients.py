@@ -2,13 +2,15 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import combinations
 from typing import Any
 
 import pytest
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import server_work, store
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientCheck, ClientResult, Connection
@@ -66,6 +68,21 @@ def night(sim: SimulatedFleet, result: Callable[[], str] = lambda: "healthy", **
 def comparisons(sim: SimulatedFleet, name: str) -> list[ClientCheck]:
     jobs = [job for job in sim.jobs if job.machine.name == name and job.kind == "dry-run"]
     return [check for job in jobs if (check := job.order.request_as(PatchSpec).client) and check.baseline]
+
+
+def test_a_client_is_told_when_we_have_worked_on_its_server(sim: SimulatedFleet) -> None:
+    def spans(name: str, start: datetime) -> list[tuple[int, int]]:
+        place = sim.database.read_now(lambda tx: store.places(tx, TEAM))[f"guest-{sim.machines[name].vmid}"]
+        status = sim.database.read_now(lambda tx: patch_status_store.find(tx, *place))
+        return sim.database.read_now(lambda tx: server_work.since(tx, status, start, sim.now))
+
+    before = sim.now
+    learn(sim, wiki="db", mail="test")
+    assert spans("wiki", before) == []
+    night(sim, select={"names": ["db"]})
+    ((began, ended),) = spans("wiki", before)
+    assert before.timestamp() < began < ended - server_work.SETTLING <= sim.now.timestamp()
+    assert spans("mail", before) == spans("wiki", sim.now) == []
 
 
 def test_either_end_shows_a_dependency_until_it_expires(sim: SimulatedFleet) -> None:

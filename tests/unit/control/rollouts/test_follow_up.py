@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.patching import reboot
+from nanny_ops.control.orders import order_kind
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts import follow_up
 from nanny_ops.control.rollouts.repair import choice
@@ -333,7 +333,7 @@ def test_a_reboot_into_a_kernel_without_its_module_is_left_out(sim: SimulatedFle
     key = play(sim, reboot="if-required")
     assert kinds(sim) == ["apply", "reboot"]
     assert codes(sim, key, "db")[0] == "next_boot"
-    assert reboot.KIND.to_record(sim.jobs[-1].order).after_patch
+    assert order_kind.find("reboot").to_record(sim.jobs[-1].order).after_patch
 
 
 @pytest.mark.safeguard

@@ -13,7 +13,7 @@ from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.rules import Rule
-from nanny_ops.control.patching import reboot
+from nanny_ops.control.orders import order_kind
 from nanny_ops.control.patching.kind import KIND
 from nanny_ops.control.release_upgrades import upgrade
 from nanny_ops.control.rollouts import target as rollout_target
@@ -139,7 +139,7 @@ def test_its_reboot_waits_only_for_a_short_backup(sim: SimulatedFleet, refusals:
     key = sim.start(**DB, reboot="always")
     sim.run()
     first = next(job.order for job in sim.jobs if job.order.kind == "reboot")
-    assert reboot.KIND.to_record(first).served_storages == ["pbs"]
+    assert order_kind.find("reboot").to_record(first).served_storages == ["pbs"]
     assert sim.targets(key)["db"].reason.startswith("Patched, but not rebooted.") is is_left
     assert (sim.targets(key)["db"].state == "succeeded") is not is_left
 

@@ -42,6 +42,8 @@ class Stage:
         self.life, self.obeys, self.says, self.asked = 1, True, "", list[list[str]]()
         self.votes = ""
         self.next_boot = NextBoot()
+        #: Until when a job of the guest runs.
+        self.job_ends = 0.0
 
     def mark(self, _kind: str, vmid: int | None, **_how: Any) -> str:
         """Return a marker that changes with each reboot; a guest that is down has none."""
@@ -76,6 +78,7 @@ class Stage:
             self.mark,
             self.later.append,
             check_next_boot=lambda: self.next_boot,
+            read_jobs=lambda: ["dump-shop (cron or at)"] if self.time.now < self.job_ends else [],
         )
         return rebooted.execute(release)
 
@@ -387,3 +390,16 @@ def test_no_kind_of_reboot_interrupts_a_backup_to_the_guest(
     monkeypatch.setattr(storage_server, "running_backup", lambda *_: backup)
     stage = Stage(tmp_path, job=replace(GUEST, served_storages=["pbs"], **order))
     assert (stage.execute().outcome == "blocked", stage.begun) == (bool(backup), not backup)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("changes", "seconds", "is_blocked"),
+    [({}, 290, False), ({}, 310, True), ({"after_patch": True}, 5, True), ({"force": True}, 900, False)],
+)
+def test_a_reboot_cuts_off_no_job(tmp_path: Path, changes: dict[str, bool], seconds: int, is_blocked: bool) -> None:
+    stage = Stage(tmp_path, job=replace(GUEST, timeout_seconds=120, **changes))
+    stage.job_ends = stage.time.now + seconds
+    result = stage.execute()
+    assert (result.outcome == "blocked", stage.begun) == (is_blocked, not is_blocked)
+    assert ("dump-shop" in result.reason) == is_blocked

@@ -35,6 +35,8 @@ plugin_routing:
       action_plugin: nanny.ops.checked
     order_info:
       action_plugin: nanny.ops.checked
+    pause:
+      action_plugin: nanny.ops.checked
     proxmox_access:
       action_plugin: nanny.ops.checked
     release_upgrade:
@@ -76,6 +78,7 @@ action_groups:
     - enrollment_token
     - enrollment_token_info
     - guest_exclusion
+    - pause
     - guest_info
     - hold
     - hold_info

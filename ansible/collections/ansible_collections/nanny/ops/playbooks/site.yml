@@ -6,8 +6,9 @@
 #
 # The inventory has one host in the group control_plane, and the hosts that get an agent in the group nodes. Nodes that
 # are also in the group proxmox get Proxmox VE API tokens from the role nanny.ops.proxmox_access.
-# The control plane's host may have the lists site_notifications, site_exclusions, site_holds and site_schedules. Each
-# item has the options of the module nanny.ops.notification, guest_exclusion, hold or schedule.
+# The control plane's host may have the lists site_notifications, site_exclusions, site_holds, site_windows and
+# site_schedules. Each item has the options of the module nanny.ops.notification, guest_exclusion, hold, window
+# or schedule.
 - name: Inventory
   hosts: localhost
   gather_facts: false
@@ -161,13 +162,13 @@
           when: site_plane.control_plane_token is defined
           run_once: true
 
-- name: Token file, notifications, exclusions, holds and schedules
+- name: Token file, notifications, exclusions, holds, windows and schedules
   hosts: control_plane
   gather_facts: false
   vars:
     site_items: >-
       {{ site_notifications | default([]) + site_exclusions | default([])
-         + site_holds | default([]) + site_schedules | default([]) }}
+         + site_holds | default([]) + site_windows | default([]) + site_schedules | default([]) }}
     control_plane_ca_file: >-
       {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem') if control_plane_ca_certificate else '' }}
     control_plane_token_file: >-
@@ -201,7 +202,7 @@
               ansible.builtin.debug:
                 msg: >-
                   Check mode creates no token.
-                  Set NANNY_TOKEN to compare notifications, exclusions, holds and schedules.
+                  Set NANNY_TOKEN to compare notifications, exclusions, holds, windows and schedules.
               when: site_items | length > 0 and not site_has_token
 
             - name: Apply the settings from the inventory

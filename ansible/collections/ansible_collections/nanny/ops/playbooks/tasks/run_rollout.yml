@@ -51,7 +51,7 @@
   # A rollout without a guest to patch is refused. The last task judges these, since another rollout may have run.
   failed_when:
     - patch_rollout is failed
-    - patch_rollout.details.left_out.why | default("") not in ["excluded", "stopped", "template"]
+    - patch_rollout.details.left_out.why | default("") not in ["excluded", "window", "stopped", "template"]
 
 - name: Show the report  # noqa: run-once[task]
   ansible.builtin.debug:
@@ -62,8 +62,8 @@
   ansible.builtin.assert:
     that: >-
       patch_rollout.results | selectattr('rollout', 'defined') | length > 0
-      or patch_rollout.results | map(attribute='details.left_out.why') | reject('==', 'template') | unique
-      == ['excluded']
+      or patch_rollout.results | map(attribute='details.left_out.why') | reject('==', 'template') | unique | sort
+      in [['excluded'], ['window'], ['excluded', 'window']]
     fail_msg: Nothing was patched, for the reason above. Start the guests, or exclude them.
     quiet: true
   run_once: true

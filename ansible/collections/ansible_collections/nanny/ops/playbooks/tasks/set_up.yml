@@ -1,5 +1,5 @@
 ---
-# The lists of site.yml. Schedules come last, so that none starts unless all exclusions and holds are in force.
+# The lists of site.yml. Schedules come last, so that none starts unless all exclusions, holds and windows are in force.
 # Items are passed as module_defaults, because Ansible warns about a template in place of a task's arguments.
 - name: Set up through the API
   delegate_to: localhost
@@ -47,7 +47,7 @@
       retries: "{{ site_wait_seconds | default(60) | int // 5 }}"
       delay: 5
 
-    - name: Wait for the first report of the cluster, whose time zone a schedule takes
+    - name: Wait for the first report of the cluster, whose time zone windows and schedules take
       nanny.ops.guest_info:
       register: site_reported
       until: site_reported.guests | default([]) | length > 0
@@ -55,8 +55,20 @@
       delay: 5
       ignore_errors: true # a cluster may have no guests yet
       when:
-        - site_schedules | default([]) | length > 0
+        - (site_windows | default([]) + site_schedules | default([])) | length > 0
         - groups["proxmox"] | default([]) | length > 0
+
+    - name: Set the windows # noqa: args[module] - the inventory has them
+      nanny.ops.window:
+      module_defaults:
+        nanny.ops.window: "{{ site_windows[item] }}"
+      loop: "{{ range(site_windows | default([]) | length) | list }}" # the URL of a calendar is a secret
+      loop_control:
+        label: "{{ site_windows[item].name | default(item) }}"
+      register: site_window
+      until: site_window.status | default(0) != 404
+      retries: "{{ site_wait_seconds | default(60) | int // 5 }}"
+      delay: 5
 
     - name: Set the schedules # noqa: args[module] - the inventory has them
       nanny.ops.schedule:

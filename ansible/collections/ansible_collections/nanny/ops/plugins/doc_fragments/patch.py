@@ -113,6 +113,10 @@ options:
     description: Patch a guest although an admin excluded it. The guest must be selected by its VMID.
     type: bool
     version_added: 0.5.0
+  emergency:
+    description: A reason to go ahead outside the guest's maintenance window. The audit log records it.
+    type: str
+    version_added: 0.10.0
   undo_losses:
     description: Also undo the updates if a service still runs but no longer works, for example if a web page is
       missing. The service is restarted first. Enabled by default for a guest.

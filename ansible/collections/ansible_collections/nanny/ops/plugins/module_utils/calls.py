@@ -29,6 +29,8 @@ WINDOW = (
     "time_zone",
     "jitter_seconds",
     "blackouts",
+    "guest_ids",
+    "tags",
 )
 ROLLOUT_TERMS = (
     "policy",
@@ -55,7 +57,7 @@ SCHEDULE_TIME = ("time", "time_zone", "duration_seconds")
 NEW_SCHEDULE = (*SCHEDULE, *SCHEDULE_TIME, "careful", "team_id")
 ROLLOUT = ("name", "window", "until", "plan_hash", "careful", "team_id", *ROLLOUT_TERMS)
 #: Fields of a reboot, besides the agent and the guest.
-REBOOT = ("reason", "timeout_seconds", "expires_at", "force")
+REBOOT = ("reason", "timeout_seconds", "expires_at", "force", "emergency")
 #: Fields of a release upgrade, besides the agent and the guest.
 RELEASE_UPGRADE = (
     "overrides",
@@ -65,9 +67,10 @@ RELEASE_UPGRADE = (
     "backup_storage",
     "timeout_seconds",
     "probes",
+    "emergency",
 )
 #: Fields of a downgrade, besides the agent and the guest.
-DOWNGRADE = ("packages", "search", "allow_vendor", "ignore_exclusion", "probes")
+DOWNGRADE = ("packages", "search", "allow_vendor", "ignore_exclusion", "emergency", "probes")
 #: Fields of an investigation, beside the agent and the guest.
 INVESTIGATION = ("issue", "priority", "timeout_seconds", "expires_at")
 #: Fields of an enrollment token, and of an API or agent token.
@@ -202,6 +205,9 @@ CALLS = {
     "leave team": Call("DELETE", "/api/teams/{team_id}/members/{user_id}", (), (), ("email",)),
     "team key": _get("/api/teams/{team_id}/ssh-key", reads=("public_key", "fingerprint")),
     "move agent": Call("PUT", "/api/agents/{agent_id}/team", (), ("team_id", "cluster"), ("agent_ids",)),
+    "pause": _get("/api/pause", reads=("paused", "pauses", "running")),
+    "pause changes": Call("PUT", "/api/pause", (), ("reason", "until"), ("paused", "pauses", "running")),
+    "resume changes": Call("DELETE", "/api/pause", (), (), ("paused", "pauses", "running")),
     "windows": _list("/api/windows", "name", reads=("id", "team_id", *WINDOW)),
     "window": _get("/api/windows/{window_id}", reads=("current",)),
     "check window": _post("/api/windows/preview", *WINDOW, "team_id"),

@@ -44,6 +44,7 @@ TERMS = {
     "cves": {"type": "list", "elements": "str"},
     "include_held": {"type": "list", "elements": "str"},
     "ignore_exclusion": {"type": "bool"},
+    "emergency": {"type": "str"},
     "dist_upgrade": {"type": "bool"},
     "autoremove": {"type": "bool"},
     "conffiles": {"type": "str", "choices": ["keep", "hold-back"]},

@@ -71,6 +71,11 @@ options:
     description: Whether to downgrade a guest although an admin excluded it.
     type: bool
     default: false
+  emergency:
+    description: A reason to go ahead outside the guest's maintenance window, or during a pause.
+      The audit log records it.
+    type: str
+    version_added: 0.10.0
   wait_timeout:
     description: Seconds to wait. After this time, the module fails, and the downgrade continues on the node.
     type: int
@@ -164,6 +169,7 @@ SPEC = {
     "search": {"type": "bool", "default": False},
     "allow_vendor": {"type": "bool", "default": False},
     "ignore_exclusion": {"type": "bool", "default": False},
+    "emergency": TERMS["emergency"],
     "probes": TERMS["probes"],
     "wait_timeout": {"type": "int", "default": 14400},
 }

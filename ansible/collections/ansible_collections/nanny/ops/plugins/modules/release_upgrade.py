@@ -53,6 +53,10 @@ options:
   timeout_seconds:
     description: Time limit of the download, and again of the installation. Defaults to four hours.
     type: int
+  emergency:
+    description: A reason to go ahead outside the guest's maintenance window. The audit log records it.
+    type: str
+    version_added: 0.10.0
   wait_timeout:
     description: Seconds to wait. After this time, the module fails, and the upgrade continues on the node.
     type: int

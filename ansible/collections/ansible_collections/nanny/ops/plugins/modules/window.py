@@ -11,7 +11,7 @@ module: window
 short_description: Manage patch windows
 version_added: 0.2.0
 description:
-  - A maintenance window defines when schedules and rollouts may patch.
+  - A maintenance window defines when schedules and rollouts may patch, and when its own guests may be interrupted.
   - The options describe the whole window. An omitted option is reset to its default.
 author:
   - The authors of nanny-ops (@nanny-ops)
@@ -65,6 +65,17 @@ options:
   jitter_seconds:
     description: Maximum random delay of each start, in seconds.
     type: int
+  guests:
+    description:
+      - The names or VMIDs of guests that are patched, rebooted and migrated only in their windows, whoever asks.
+    type: list
+    elements: str
+    version_added: 0.10.0
+  tags:
+    description: The same for all guests with one of these tags.
+    type: list
+    elements: str
+    version_added: 0.10.0
   blackouts:
     description: Periods in which the window does not open.
     type: dict
@@ -105,6 +116,13 @@ EXAMPLES = r"""
     time_zone: Europe/Berlin
     blackouts:
       holidays: [DE-BY]
+
+- name: Interrupt the database only on Sunday morning
+  nanny.ops.window:
+    name: shop-db
+    cron: sun 04:00
+    duration_seconds: 3600
+    guests: [shop-db]
 """
 
 RETURN = r"""
@@ -121,6 +139,7 @@ import hashlib
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 from ansible_collections.nanny.ops.plugins.module_utils.calls import WINDOW
 from ansible_collections.nanny.ops.plugins.module_utils.definition import find, given, outcome
+from ansible_collections.nanny.ops.plugins.module_utils.guest import find_guest
 
 TEXT = {"type": "str"}
 CALENDAR = {
@@ -142,6 +161,8 @@ SPEC = {
     "duration_seconds": {"type": "int"},
     "time_zone": {"type": "str"},
     "jitter_seconds": {"type": "int"},
+    "guests": {"type": "list", "elements": "str"},
+    "tags": {"type": "list", "elements": "str"},
     "blackouts": {"type": "dict", "options": BLACKOUTS},
 }
 RULES = ("cron", "rrule", "at", "calendar")
@@ -156,7 +177,10 @@ def work(module, plane):
         if window and not module.check_mode:
             plane.ask("remove window", window_id=window["id"])
         return outcome(before, {}, window=None)
-    body = given({name: options[name] for name in WINDOW})
+    guest_ids = [find_guest(plane, name, None)["id"] for name in options["guests"] or ()]
+    body = given({name: options.get(name) for name in WINDOW})
+    if guest_ids:
+        body["guest_ids"] = guest_ids
     if window and not options["time_zone"]:
         body["time_zone"] = window["time_zone"]
     after = _comparable(body)

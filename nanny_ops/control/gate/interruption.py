@@ -1,0 +1,58 @@
+"""Whether the admin allows an order to interrupt its guests now: the pause, and the windows of guests.
+
+Both stop every way of starting a change, so they have no row in the table of ``rules``. Neither stops a scan, or the
+repair of a guest that a patch has broken. A rollout and a maintenance ask for their own steps.
+"""
+
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
+from nanny_ops.control.patching.failure import condition
+from nanny_ops.control.pause import switch
+from nanny_ops.control.windows import guest_windows
+from nanny_ops.control.windows.guest_windows import Allowance, GuestWindows
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.operation import Outcome, Status
+
+HOW_TO_OVERRIDE = "To go ahead now, give a reason with --emergency, or in the field emergency."
+
+
+def allowances(fleet: Availability, machine: Candidate, step: str) -> list[Allowance]:
+    """Return the windows of the guests that a step interrupts; the reboot of a node interrupts all that run on it."""
+    windows = fleet.windows
+    return windows.among(one.guest for one in fleet.affected(machine, step)) if windows else []
+
+
+def require_allowed(tx: Tx, order: StoredOrder, now: datetime) -> None:
+    """Raise Conflict, with ``forbidden_by`` in its details, if an order may not begin now."""
+    is_own = order.parent_id is None or patch_downgrade.is_step(order)
+    if not is_own or order.spec.mode == "dry-run" or order.spec.is_urgent:
+        return
+    paused = switch.reason_against(tx, order.team_id, now)
+    if not paused and not GuestWindows.of_team(tx, order.team_id):
+        return
+    fleet = Availability(tx, order.team_id, (), now)
+    machine = fleet.target_of(order)
+    undoes = order.kind == "rollback" or patch_downgrade.is_requested(order)
+    if undoes and (order.spec.emergency or (machine and condition.at(tx, machine.place).needs_attention)):
+        return
+    if paused:
+        raise Conflict(f"{paused} {HOW_TO_OVERRIDE}" if undoes else paused, forbidden_by="pause")
+    if machine is None or order.spec.emergency:
+        return
+    if reason := guest_windows.why_closed(allowances(fleet, machine, order.kind), now):
+        raise Conflict(f"{reason} {HOW_TO_OVERRIDE}", forbidden_by="window")
+
+
+def withdraw(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
+    """Cancel an order that is about to begin if that is not allowed any more; else return None."""
+    try:
+        require_allowed(tx, order, now)
+    except Conflict as error:
+        return lifecycle.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=error.message)
+    return None

@@ -1,0 +1,287 @@
+"""The windows of guests and the pause, against the app with simulated agents."""
+
+import json
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.cli.operator.fleet import proxmox, status
+from nanny_ops.cli.operator.notifications import report
+from nanny_ops.cli.operator.patching import order, patch_now, reboot
+from nanny_ops.cli.operator.schedules import pause, schedule
+from nanny_ops.cli.operator.windows import window
+from nanny_ops.client import Client
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.store import audit_store
+from nanny_ops.control.assistant import fleet_checks
+from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.installation.checks import pause as pause_check
+from nanny_ops.control.pause import switch
+from nanny_ops.control.schedules import run as schedule_run
+from nanny_ops.protocol.pause import PauseRequest
+from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
+from tests.support.typed_command import said, typed
+from tests.unit.control.cluster_site import TEAM
+
+HOME = {"select": {"clusters": ["home"]}, "all": False}
+PLAIN = "--cluster home --protect none --probe none --recheck 0 --ring 100% --reboot never --time-zone UTC"
+SHOP = {"agent_id": "n1", "vmid": "110"}
+#: Each request that interrupts the guest shop without a rollout.
+SINGLE = {
+    "patch": ("/api/patches", {**SHOP, "mode": "apply"}),
+    "order": ("/api/orders", {**SHOP, "kind": "patch", "mode": "apply"}),
+    "reboot": ("/api/reboots", SHOP),
+    "restart": ("/api/orders", {**SHOP, "kind": "restart", "unit": "nginx"}),
+    "reboot of its node": ("/api/reboots", {"agent_id": "n1"}),
+}
+
+
+@pytest.fixture
+def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: pytest.MonkeyPatch) -> SimulatedFleet:
+    """Return a second cluster with the guests shop (110), mail (111) and nginx (112)."""
+    control = fleet.app.state.control
+    made = SimulatedFleet(control.database, now)
+    made.by_vmid.update(dict.fromkeys(range(100, 110)))  # the numbers of the first cluster are taken
+    made.add_cluster("home", ["n1"], {"shop": "Money", "mail": "", "nginx": ""})
+    for name in ("shop", "mail", "nginx"):
+        made.machines[name].seconds = 20
+    control.clock = lambda: made.now
+
+    def watch(*_: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+        for _step in range(20):
+            made.run(20)
+            yield "", {}
+
+    monkeypatch.setattr(Client, "watch", watch)
+    for module in (status, report, patch_now, reboot, schedule, pause, window, proxmox):
+        monkeypatch.setattr(module, "connect", order.connect)
+    return made
+
+
+def daily(sim: SimulatedFleet, minutes: int) -> str:
+    """Return the time of day that is some minutes from now."""
+    return f"{(sim.now + timedelta(minutes=minutes)).astimezone(UTC):%H:%M}"
+
+
+def give_window(sim: SimulatedFleet, minutes: int, length: str = "1h", whom: str = "--guest shop") -> str:
+    return said(f"window add own --cron {daily(sim, minutes)} --duration {length} --time-zone UTC {whom}")
+
+
+def refusal(line: str) -> str:
+    done = typed(line)
+    assert done.exit_code != 0, done.output
+    return f"{done.output} {done.exception}"
+
+
+def open_schedule(sim: SimulatedFleet) -> str:
+    """Let the window of the schedule open, and return the rollout of that run."""
+    said(f"schedule add night {daily(sim, 2)} {PLAIN}")
+    sim.run(125)
+    sim.database.write_now(lambda tx: schedule_run.advance_due(tx, sim.now))
+    return said("schedule runs night --json").partition('"rollout_id": "')[2].partition('"')[0]
+
+
+def emergencies(sim: SimulatedFleet) -> list[str]:
+    rows, _ = sim.database.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None), 100, 0))
+    details = [json.loads(row.detail) for row in rows]
+    return [detail["emergency"] for detail in details if "emergency" in detail]
+
+
+def pause_now(sim: SimulatedFleet) -> None:
+    sim.database.write_now(lambda tx: switch.pause(tx, PERSON, PauseRequest(reason="outage"), sim.now))
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("way", SINGLE)
+def test_a_single_task_needs_the_window_or_a_reason(sim: SimulatedFleet, fleet: TestClient, way: str) -> None:
+    give_window(sim, 120, whom="--tag money")
+    path, body = SINGLE[way]
+    refused = fleet.post(path, json=body)
+    assert refused.status_code == 409
+    assert "shop may be interrupted only in its maintenance window own. The next opening is on" in refused.text
+    assert fleet.post(path, json=body | {"emergency": " "}).status_code == 409
+    assert fleet.post(path, json=body | {"emergency": "ticket 7"}).is_success
+    assert "ticket 7" in emergencies(sim)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("way", SINGLE)
+def test_no_single_task_passes_a_pause(sim: SimulatedFleet, fleet: TestClient, way: str) -> None:
+    said("pause --reason outage")
+    path, body = SINGLE[way]
+    refused = fleet.post(path, json=body | {"emergency": "ticket 7"})
+    assert refused.status_code == 409
+    assert "outage. To allow changes again, run 'nanny-ops resume'." in refused.text
+    said("resume")
+    assert fleet.post(path, json=body).is_success
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("stop", ["pause", "window"])
+def test_a_queued_task_does_not_begin_after_the_permission_has_ended(
+    sim: SimulatedFleet, fleet: TestClient, stop: str
+) -> None:
+    placed = fleet.post("/api/patches", json={**SHOP, "mode": "apply"}).json()
+    said("pause") if stop == "pause" else give_window(sim, 120)
+    sim.run(60)
+    assert sim.begun() == []
+    assert fleet.get(f"/api/patches/{placed['id']}").json()["status"] == "cancelled"
+
+
+@pytest.mark.safeguard
+def test_a_named_patch_is_refused_outside_the_window_but_a_scan_is_not(sim: SimulatedFleet, fleet: TestClient) -> None:
+    give_window(sim, 120)
+    assert "give a reason with --emergency" in refusal("patch shop --yes")
+    assert "window own" in refusal("reboot shop --yes")
+    said("patch shop --dry-run")
+    assert sim.begun() == []
+    sim.machines["shop"].reboot_required = True
+    said("patch shop --yes --emergency 'ticket 7'")
+    assert (sim.begun(), sim.begun("reboot")) == (["shop"], ["shop"])
+    assert "ticket 7" in emergencies(sim)
+
+
+@pytest.mark.safeguard
+def test_a_run_reports_the_guest_with_its_next_window_and_does_not_fail(sim: SimulatedFleet, fleet: TestClient) -> None:
+    give_window(sim, 120)
+    key = sim.start(**HOME)
+    sim.run(200)
+    assert sorted(sim.begun()) == ["mail", "nginx"]
+    assert fleet.get(f"/api/reports/{key}").json()["severity"] == "success"
+    assert "shop may be interrupted only in its maintenance window own. The next opening" in said(f"report {key}")
+    assert said("patch --tag money --yes --quiet") == ""
+
+
+@pytest.mark.safeguard
+def test_a_window_that_is_added_during_a_run_counts(sim: SimulatedFleet) -> None:
+    key = sim.start(**HOME, rings=[{"concurrency": 1}])
+    sim.run(10)
+    give_window(sim, 120, whom="--guest nginx")
+    sim.run(200)
+    assert sorted(sim.begun()) == ["mail", "shop"]
+    assert (sim.get(key).outcome, sim.targets(key)["nginx"].state) == ("ok", "skipped")
+
+
+def test_a_schedule_waits_for_a_window_that_opens_during_its_run(sim: SimulatedFleet) -> None:
+    give_window(sim, 60)
+    opens, key = sim.now.replace(second=0, microsecond=0) + timedelta(minutes=60), open_schedule(sim)
+    sim.run(1800)
+    assert sorted(sim.begun()) == ["mail", "nginx"]
+    sim.run(3600)
+    assert opens <= sim.jobs[-1].start <= opens + timedelta(minutes=1)
+    assert (sim.begun()[-1], sim.get(key).outcome) == ("shop", "ok")
+
+
+def test_a_patch_that_would_overrun_the_window_does_not_begin(sim: SimulatedFleet) -> None:
+    give_window(sim, -55)
+    key = sim.start(**HOME)
+    sim.run(200)
+    assert "would not finish in time" in sim.targets(key)["shop"].reason
+    assert sim.get(key).outcome == "ok"
+
+
+def test_a_window_that_no_patch_fits_into_needs_attention(sim: SimulatedFleet) -> None:
+    give_window(sim, 0, "5m")
+    key = sim.start(**HOME)
+    sim.run(200)
+    assert "extend the window" in sim.targets(key)["shop"].reason
+    assert sim.get(key).outcome == "partial"
+
+
+def test_a_guest_shows_its_times_and_an_unmet_window_is_a_finding(sim: SimulatedFleet, fleet: TestClient) -> None:
+    def unmet() -> list[str]:
+        person, settings = Person("u", "", "", is_admin=True, roles={TEAM: "admin"}), fleet.app.state.control.settings
+        found = sim.database.read_now(lambda tx: [*fleet_checks.run(FleetView(tx, person, settings, sim.now), TEAM)])
+        return [one.name for one in found if one.kind == "window_not_met" and one.detail]
+
+    give_window(sim, 600)
+    said(f"schedule add night {daily(sim, 60)} {PLAIN}")
+    assert "none, since no schedule runs during the guest's window" in said("guest show shop")
+    assert unmet() == ["shop (110)"]
+    added = said("schedule add sunday --window own --guest shop")
+    assert "Also in the schedule night" in added
+    times = fleet.get("/api/proxmox/guests/guest-110").json()["patch_times"]
+    assert (times["schedules"], times["windows"]) == (["night", "sunday"], ["own"])
+    assert times["next_patch"] == times["next_window"]
+    assert f"{daily(sim, 600)} UTC (sunday)" in said("guest show shop")
+    assert unmet() == []
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [("--guest shoop", "shoop"), ("--guest ''", "need a value")],
+)
+def test_a_window_that_would_protect_nothing_is_refused(sim: SimulatedFleet, options: str, message: str) -> None:
+    assert message in refusal(f"window add own --cron 04:00 --duration 1h {options}")
+
+
+def test_a_change_keeps_the_guests_and_names_a_tag_that_nobody_has(sim: SimulatedFleet, fleet: TestClient) -> None:
+    give_window(sim, 120)
+    assert "No guest has the tag mony" in said("window change own --duration 2h --tag mony --guest mail")
+    assert fleet.get("/api/windows/own").json()["guests"] == ["mail", "shop"]
+    said("window change own --clear-guests --guest nginx")
+    assert fleet.get("/api/windows/own").json()["guests"] == ["nginx"]
+
+
+@pytest.mark.safeguard
+def test_the_window_of_a_schedule_keeps_its_guests_and_outlives_the_schedule(
+    sim: SimulatedFleet, fleet: TestClient
+) -> None:
+    said(f"schedule add night {daily(sim, 120)} {PLAIN}")
+    said("window change night --guest shop")
+    said(f"schedule change night {daily(sim, 180)}")
+    assert fleet.delete("/api/schedules/night").is_success
+    assert fleet.get("/api/windows/night").json()["guests"] == ["shop"]
+
+
+@pytest.mark.safeguard
+def test_a_pause_lets_the_running_patch_finish_and_lists_it(sim: SimulatedFleet) -> None:
+    sim.machines["shop"].reboot_required = True
+    key = sim.start(**HOME, rings=[{"concurrency": 1}], reboot="if-required")
+    sim.run(10)
+    assert "patching shop" in said("pause --reason outage")
+    sim.run(200)
+    assert (sim.begun(), sim.begun("reboot")) == (["shop"], [])
+    assert "All changes are paused" in sim.get(key).reason
+    assert "outage" in said("status")
+    assert "outage" in refusal("patch --all --yes --quiet")
+    said("patch mail --dry-run")
+    said("resume")
+    sim.run(400)
+    assert (sim.begun(), sim.begun("reboot")) == (["shop", "mail", "nginx"], ["shop"])
+
+
+@pytest.mark.safeguard
+def test_a_run_that_somebody_waits_for_does_not_go_on_after_the_pause(sim: SimulatedFleet) -> None:
+    key = sim.start(**HOME, rings=[{"concurrency": 1}], careful=True)
+    sim.run(10)
+    pause_now(sim)
+    sim.run(200)
+    assert (sim.get(key).state, sim.begun()) == ("aborted", ["shop"])
+
+
+@pytest.mark.safeguard
+def test_a_schedule_skips_its_run_during_a_pause(sim: SimulatedFleet, fleet: TestClient) -> None:
+    pause_now(sim)
+    assert open_schedule(sim) == ""
+    assert fleet.get("/api/schedules/night").json()["last_run"]["state"] == "skipped"
+    assert "outage" in refusal("schedule run night")
+    sim.run(60)
+    assert sim.begun() == []
+
+
+def test_a_pause_ends_by_itself_and_one_without_an_end_is_announced_each_week(
+    sim: SimulatedFleet, fleet: TestClient
+) -> None:
+    def keys(days: int) -> list[str]:
+        at = sim.now + timedelta(days=days)
+        return sim.database.read_now(lambda tx: [one.key for one in pause_check.find(tx, TEAM, at)])
+
+    assert "in the past" in refusal("pause --until 2020-01-01")
+    said(f"pause --until {(sim.now + timedelta(days=2)).isoformat()}")
+    assert (len(keys(1)), keys(3)) == (1, [])
+    fleet.put("/api/pause").raise_for_status()
+    assert keys(0) == keys(6) != keys(8)

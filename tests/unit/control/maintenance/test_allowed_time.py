@@ -1,0 +1,64 @@
+"""A node maintenance keeps the windows of the node's guests, and a pause."""
+
+from datetime import UTC, timedelta
+
+import pytest
+
+from nanny_ops.control.fleet.store import inventory_store, proxmox_store
+from nanny_ops.control.pause import switch
+from nanny_ops.control.windows import window_service
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.pause import PauseRequest
+from nanny_ops.protocol.window import WindowRequest
+from tests.unit.control.cluster_site import PERSON, TEAM, guest
+from tests.unit.control.maintenance.lab_site import Site
+
+
+def add_guest_with_window(site: Site, minutes: int) -> None:
+    site.pve.add(200, "qemu")
+    cron = f"{(site.now + timedelta(minutes=minutes)).astimezone(UTC):%H:%M}"
+    request = WindowRequest(name="own", cron=cron, duration_seconds=7200, tags=["money"], team_id=TEAM)
+
+    def write(tx):
+        scope = proxmox_store.cluster_page(tx, [TEAM], 1, 0)[0][0].id
+        inventory_store.add_guests(
+            tx, [guest(200, "g200", "pve1", site.now, scope=scope, cluster_pk=scope, tags="money")]
+        )
+        window_service.create(tx, PERSON, request, site.now)
+
+    site.database.write_now(write)
+
+
+def pause(site: Site, tx) -> None:
+    switch.pause(tx, PERSON, PauseRequest(reason="outage"), site.now)
+
+
+@pytest.mark.safeguard
+def test_a_node_is_skipped_while_a_guest_may_not_migrate(site: Site) -> None:
+    add_guest_with_window(site, 600)
+    site.patch("pve1", "pve2")
+    found = site.after()
+    assert [node.state for node in found.nodes] == ["skipped", "done"]
+    assert "g200 may be interrupted only in its maintenance window own" in found.nodes[0].reason
+    assert site.pve.done("qmigrate") == []
+
+
+@pytest.mark.parametrize(("minutes", "policy"), [(-5, {}), (600, {"emergency": "ticket 7"})])
+def test_an_open_window_or_a_reason_lets_the_guest_migrate(site: Site, minutes: int, policy: dict[str, str]) -> None:
+    add_guest_with_window(site, minutes)
+    site.patch("pve1", policy={"mode": "apply", **policy})
+    assert site.after().outcome == "ok"
+    assert len(site.pve.done("qmigrate")) == 2
+
+
+@pytest.mark.safeguard
+def test_a_pause_brings_the_guests_back_and_reboots_nothing(site: Site) -> None:
+    site.pve.add(200, "qemu")
+    site.before_job = lambda _node, step: step == "apply" and site.later(0, lambda tx: pause(site, tx))
+    site.patch("pve1", "pve2")
+    found = site.after()
+    assert (site.begun("apply"), site.begun("reboot")) == (["pve1"], [])
+    assert site.pve.running() == {200: "pve1"}
+    assert all("All changes are paused" in node.reason for node in found.nodes)
+    with pytest.raises(Conflict, match="outage"):
+        site.patch("pve2")

@@ -1,0 +1,70 @@
+"""When guests with windows may be interrupted, also across a change of the clock."""
+
+from datetime import UTC, datetime, timedelta
+from random import Random
+
+import pytest
+
+from nanny_ops.control.windows import guest_windows
+from nanny_ops.control.windows.guest_windows import Allowance
+from nanny_ops.control.windows.occurrence import Occurrences
+from nanny_ops.protocol.window import Blackouts, DateRange, WindowRequest
+
+MONDAY = datetime(2027, 3, 1, tzinfo=UTC)
+
+
+def window(cron: str, hours: int, zone: str = "UTC", **more: object) -> Occurrences:
+    return Occurrences(WindowRequest(name=cron, cron=cron, duration_seconds=hours * 3600, time_zone=zone, **more))
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("day", "opens"),
+    [
+        ("2027-03-21", "03:00"),
+        ("2027-03-28", "02:00"),  # summer time has begun at 02:00
+        ("2027-10-24", "02:00"),
+        ("2027-10-31", "03:00"),
+    ],
+)
+def test_a_window_follows_the_local_clock(day: str, opens: str) -> None:
+    own = Allowance("db", [window("0 4 * * sun", 1, "Europe/Berlin")])
+    start = datetime.fromisoformat(f"{day}T{opens}Z")
+    assert [own.is_open(start + timedelta(minutes=minutes)) for minutes in (-1, 0, 59, 60)] == [
+        False,
+        True,
+        True,
+        False,
+    ]
+    assert f"Sun {day} 04:00 CE" in own.describe(start - timedelta(days=1))
+
+
+def test_a_repeated_hour_opens_a_window_once() -> None:
+    own = Allowance("db", [window("0 2 * * sun", 1, "Europe/Berlin")])
+    assert own.is_open(datetime(2027, 10, 31, 0, 30, tzinfo=UTC))
+    assert not own.is_open(datetime(2027, 10, 31, 1, 30, tzinfo=UTC))
+
+
+def test_a_blackout_closes_a_window() -> None:
+    own = Allowance("db", [window("0 4 * * *", 1, blackouts=Blackouts(dates=[DateRange(start="2027-03-01")]))])
+    assert not own.is_open(MONDAY + timedelta(hours=4))
+    assert own.opening(MONDAY).start == MONDAY + timedelta(hours=28)
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_the_common_period_is_the_first_in_which_all_guests_are_open(seed: int) -> None:
+    random = Random(seed)
+    guests = [
+        Allowance(
+            "g", [window(f"0 {random.randrange(24)} * * *", random.randint(2, 11)) for _ in range(random.randint(1, 2))]
+        )
+        for _ in range(random.randint(1, 3))
+    ]
+    hours = [MONDAY + timedelta(hours=hour) for hour in range(72)]
+    is_open = [all(guest.is_open(at) for guest in guests) for at in hours]
+    found = guest_windows.common(guests, MONDAY, MONDAY + timedelta(days=1))
+    if not any(is_open):
+        assert found is None
+        return
+    first = is_open.index(True)
+    assert (found.start, found.end) == (hours[first], hours[is_open.index(False, first)])

@@ -1,0 +1,51 @@
+"""What a start needs on the node."""
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from nanny_ops.machine.procedure import start_needs
+from nanny_ops.machine.proxmox.guest_location import HERE, Guest
+
+GUEST, PCI = Guest(HERE, "lxc", 101), "/sys/bus/pci/devices/"
+
+
+@pytest.mark.parametrize(
+    ("conf", "paths"),
+    [
+        ({"dev0": "/dev/bus/usb/002/003,mode=0666"}, ["/dev/bus/usb/002/003"]),
+        ({"dev1": "gid=44,path=/dev/dri/card1"}, ["/dev/dri/card1"]),
+        ({"mp0": "/srv/media files,mp=/media"}, ["/srv/media files"]),
+        ({"mp0": "local-lvm:vm-101-disk-1,mp=/data,size=8G", "rootfs": "local:101/vm-101-disk-0.raw"}, []),
+        ({"mp0": "mp=/media,volume=/srv/media"}, ["/srv/media"]),
+        ({"scsi1": "/dev/disk/by-id/ata-X,size=4T", "unused0": "/dev/sdz"}, ["/dev/disk/by-id/ata-X"]),
+        (
+            {"serial0": "socket", "serial1": "/dev/ttyS0", "ide2": "none,media=cdrom", "usb0": "host=1a86:7523"},
+            ["/dev/ttyS0"],
+        ),
+        ({"hostpci0": "0000:01:00,pcie=1"}, [f"{PCI}0000:01:00.0"]),
+        ({"hostpci0": "host=02:00.1;02:00.2", "hostpci1": "mapping=gpu"}, [f"{PCI}0000:02:00.1", f"{PCI}0000:02:00.2"]),
+        ({"lxc": [["lxc.mount.entry", "/dev/net/tun dev/net/tun none bind,create=file"]]}, ["/dev/net/tun"]),
+        (
+            {
+                "lxc": [
+                    ["lxc.mount.entry", "/dev/ttyUSB0 dev/ttyUSB0 none bind,optional"],
+                    ["lxc.mount.entry", "tmpfs a"],
+                ]
+            },
+            [],
+        ),
+    ],
+)
+def test_the_paths_of_a_configuration(conf: dict[str, object], paths: list[str]) -> None:
+    assert [path for _, path in start_needs.paths(conf)] == paths
+
+
+@pytest.mark.safeguard
+def test_a_missing_path_or_bridge_is_named(tmp_path: Path) -> None:
+    api = Mock(get=Mock(return_value=[{"iface": "vnet7"}]))
+    conf = {"mp0": f"{tmp_path},mp=/a", "net0": "name=eth0,bridge=vnet7", "net1": "name=eth1,bridge=lo"}
+    assert start_needs.missing(api, GUEST, conf) == ""
+    assert start_needs.missing(api, GUEST, conf | {"dev0": f"{tmp_path}/gone"}) == f"{tmp_path}/gone (dev0)"
+    assert start_needs.missing(api, GUEST, conf | {"net2": "bridge=gone9"}) == "the bridge gone9 (net2)"
