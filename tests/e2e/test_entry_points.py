@@ -9,6 +9,7 @@ import json
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from typing import Any
 
 import httpx
@@ -41,12 +42,30 @@ def way(*covered: str) -> Callable[[Way], Way]:
     return register
 
 
-@pytest.fixture
-def site(tmp_path) -> Iterator[Site]:
-    with open_site(tmp_path) as made:
+@contextmanager
+def site_with_update(home: Path) -> Iterator[Site]:
+    with open_site(home) as made:
         made.lab.power.simulated(DB).write_packages([])
         made.lab.power.simulated(WEB).write_packages([Package(GUILTY, "1.0-1", VERSION, security=True)])
         yield made
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with site_with_update(tmp_path) as made:
+        yield made
+
+
+@pytest.fixture(scope="module", params=[CLOSED, PAUSED], ids=["window", "pause"])
+def restricted(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Site, str]]:
+    """A site in which the guest may not be interrupted, and the reason. All ways share it, since none may change it."""
+    with site_with_update(tmp_path_factory.mktemp("home")) as made:
+        if request.param == CLOSED:
+            window = {"name": "own", "cron": "0 4 29 2 *", "duration_seconds": 3600, "guest_ids": [guest_id(made)]}
+            made.stage.post("/api/windows", window)
+        else:
+            made.stage.http.put("/api/pause").raise_for_status()
+        yield made, request.param
 
 
 def cli(site: Site, line: str) -> tuple[int, str]:
@@ -230,15 +249,16 @@ def test_a_harmful_update_without_any_option_leaves_a_working_guest(site: Site, 
     assert (site.page(), site.pending(WEB)) == (CONTENT, [GUILTY])
 
 
-@pytest.mark.parametrize("rule", [CLOSED, PAUSED], ids=["window", "pause"])
 @pytest.mark.parametrize("start", WAYS, ids=lambda start: start.__name__)
-def test_no_way_interrupts_a_guest_outside_its_window_or_during_a_pause(site: Site, start: Way, rule: str) -> None:
+def test_no_way_passes_a_closed_window_or_a_pause(restricted: tuple[Site, str], start: Way) -> None:
     def process_id() -> str:
         return (site.lab.guest(WEB).rootfs / f"run/{GUILTY}.pid").read_text()
 
-    before, told = process_id(), ""
-    window = {"name": "own", "cron": "0 4 29 2 *", "duration_seconds": 3600, "guest_ids": [guest_id(site)]}
-    site.stage.post("/api/windows", window) if rule == CLOSED else site.stage.http.put("/api/pause").raise_for_status()
+    site, rule = restricted
+    for schedule in site.stage.items("/api/schedules"):
+        site.stage.http.delete(f"/api/schedules/{schedule['id']}").raise_for_status()
+    (site.home / "printed").write_text("")
+    before, earlier, told = process_id(), {one["id"] for one in site.stage.items("/api/rollouts")}, ""
     # Each way expects the result of its patch, and so fails in a manner of its own. The rule must be the reason.
     try:
         start(site)
@@ -249,6 +269,7 @@ def test_no_way_interrupts_a_guest_outside_its_window_or_during_a_pause(site: Si
     site.stage.wait("the end of all tasks", lambda: site.stage.get("/api/pause")["running_count"] == 0)
     assert (process_id(), site.page(), site.pending(WEB)) == (before, CONTENT, [GUILTY])
     assert site.stage.get("/api/patches", mode="apply", vmid=str(WEB))["items"] == []
-    plans = [site.stage.get(f"/api/rollouts/{one['id']}/plan")["skipped"] for one in site.stage.items("/api/rollouts")]
-    printed = [file.read_text() for file in site.home.glob("printed")]
+    rollouts = {one["id"] for one in site.stage.items("/api/rollouts")} - earlier
+    plans = [site.stage.get(f"/api/rollouts/{key}/plan")["skipped"] for key in rollouts]
+    printed = (site.home / "printed").read_text()
     assert rule in " ".join(f"{told} {printed} {plans}".replace("\\n", " ").split())

@@ -45,6 +45,11 @@ class FormState:
         self._is_refused = bool(key) and self.sent.get("_form") == key
         return key
 
+    @property
+    def needs_reason(self) -> bool:
+        """Return whether this form was refused, and would be accepted as an emergency."""
+        return self._is_refused and self.error is not None and bool(self.error.details.get("may_override"))
+
     def id_of(self, name: str) -> str:
         """Return a new element id for a field."""
         self._names[name] += 1

@@ -38,11 +38,12 @@ class Choice(BaseModel):
     script: str = Field(default="", max_length=255)
     #: Show the form that chooses the test, instead of the plan.
     edit: bool = False
+    emergency: str = Field(default="", max_length=255)
     key: str = Field(default="", max_length=64)
 
     def to_fields(self) -> dict[str, Any]:
         """Return the fields of the request, without its target. Raises ValidationFailed."""
-        fields = self.model_dump(include={"packages", "search", "allow_vendor"})
+        fields = self.model_dump(include={"packages", "search", "allow_vendor", "emergency"})
         url, script = self.url.strip(), self.script.strip()
         if self.test == "url":
             if not url:

@@ -42,11 +42,11 @@ def require_allowed(tx: Tx, order: StoredOrder, now: datetime) -> None:
     if undoes and (order.spec.emergency or (machine and condition.at(tx, machine.place).needs_attention)):
         return
     if paused:
-        raise Conflict(f"{paused} {HOW_TO_OVERRIDE}" if undoes else paused, forbidden_by="pause")
+        raise Conflict(f"{paused} {HOW_TO_OVERRIDE}" if undoes else paused, forbidden_by="pause", may_override=undoes)
     if machine is None or order.spec.emergency:
         return
     if reason := guest_windows.why_closed(allowances(fleet, machine, order.kind), now):
-        raise Conflict(f"{reason} {HOW_TO_OVERRIDE}", forbidden_by="window")
+        raise Conflict(f"{reason} {HOW_TO_OVERRIDE}", forbidden_by="window", may_override=True)
 
 
 def withdraw(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:

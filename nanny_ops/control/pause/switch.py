@@ -17,14 +17,18 @@ HOW_TO_END = "To allow changes again, run 'nanny-ops resume'."
 
 
 def pause(tx: Tx, person: Person, request: PauseRequest, now: datetime) -> None:
-    """Pause all teams in which a person may patch; idempotent. Raises Forbidden, ValidationFailed."""
+    """Pause all teams in which a person may patch. An earlier pause gets the new end, and keeps its reason by default.
+
+    Raises Forbidden, ValidationFailed.
+    """
     reason, until = " ".join(request.reason.split()), _end(request.until, now)
     if not reason.isprintable():
         raise ValidationFailed("reason: must not contain control characters.", field="reason")
     for team_id in sorted(person.teams_for("operator", "patch")):
         old = pause_store.of_team(tx, team_id, now)
-        if old is None or (old.reason, old.until) != (reason, until):
-            begin(tx, StoredPause(team_id, reason, person.email, now, until))
+        new = StoredPause(team_id, reason or (old.reason if old else ""), person.email, now, until)
+        if old is None or (old.reason, old.until) != (new.reason, new.until):
+            begin(tx, new)
 
 
 def begin(tx: Tx, new: StoredPause) -> None:

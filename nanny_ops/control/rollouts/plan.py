@@ -198,11 +198,12 @@ def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Se
         # Clients count an exclusion or a closed window as success, so neither may hide a guest that is stopped.
         first = min(hindered or skipped, key=lambda one: (one.why == "template", one.why in {"excluded", "window"}))
         details["left_out"] = {"name": first.name, "why": first.why, "reason": first.reason}
-        cause = f"{first.name} is skipped: {first.reason}"
+        cause = first.reason if first.why == "window" else f"{first.name} is skipped: {first.reason}"
     reason = " ".join([*warnings, cause])
-    if request.policy.cves:
+    is_closed = details.get("left_out", {}).get("why") == "window"
+    if request.policy.cves and not is_closed:
         return ValidationFailed(f"select: {cve.nobody(request.policy)} {reason if skipped else ''}".strip(), **details)
-    if hindered or details.get("left_out", {}).get("why") == "window":
+    if hindered or is_closed:
         return ValidationFailed(" ".join(["No target can be patched.", cause, *warnings]), **details)
     return ValidationFailed(f"select: no target can be patched; change the selection. {reason}", **details)
 

@@ -5,7 +5,6 @@ from datetime import datetime
 from itertools import islice
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import shared_guests, snapshot_clash, work
 from nanny_ops.control.schedules import span as schedule_span
@@ -31,8 +30,6 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
     before = [OPEN_NOW] if shown.starts_now else []
     before += schedule_words.interruptions(shown)
     between, after = [], [*shared_guests.describe(tx, schedule, now), *snapshot_clash.removals(tx, shown, now)]
-    if shown.policy.mode == "apply" and (pause := pause_store.of_team(tx, schedule.team_id, now)):
-        between.append(f"{pause.text} No run starts during the pause.")
     if blocked := work.blockage(tx, schedule):
         between.append(f"Nothing would be patched while earlier work is stopped: {blocked.reason}")
     if shown.approvers:

@@ -10,6 +10,8 @@ from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.fleet import selection, selection_warning
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.guests.store import record_store
+from nanny_ops.control.pause import store as pause_store
+from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import own_window, snapshot_clash, work
 from nanny_ops.control.schedules import span as schedule_span
@@ -17,7 +19,7 @@ from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence, rhythm
 from nanny_ops.protocol.logic.remedy import lacks_protection
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRequest, ScheduleRun
-from nanny_ops.protocol.text.clock import stamp, stamp_optional
+from nanny_ops.protocol.text.clock import parse_stamp, stamp, stamp_optional
 
 
 def page(tx: Tx, person: Person, limit: int, offset: int, name: str, now: datetime) -> tuple[list[Schedule], int]:
@@ -62,11 +64,20 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
     )
 
 
+def pause_over_next_run(tx: Tx, shown: Schedule, now: datetime) -> StoredPause | None:
+    """Return the pause of all changes if it lasts beyond the start of a schedule's next run."""
+    if shown.policy.mode != "apply" or shown.next is None:
+        return None
+    pause = pause_store.of_team(tx, shown.team_id, now)
+    return pause if pause and (pause.until is None or pause.until > parse_stamp(shown.next.start)) else None
+
+
 def with_forecast(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     """Return a schedule with its warnings; that reads the whole fleet of its team, so keep it out of the writer."""
     unmatched = selection_warning.find(tx, shown.team_id, shown.select, shown.exclude)
     clashes = snapshot_clash.warnings(tx, shown, now)
-    return replace(shown, warnings=unmatched + clashes + schedule_forecast.of_schedule(tx, shown, now))
+    paused = [f"{pause.text} The next run is skipped."] if (pause := pause_over_next_run(tx, shown, now)) else []
+    return replace(shown, warnings=paused + unmatched + clashes + schedule_forecast.of_schedule(tx, shown, now))
 
 
 def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:

@@ -20,6 +20,8 @@ from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.window import CalendarSource, WindowPreview, WindowRequest
 
 WINDOWS = definition.Definitions("window", window_store.find)
+#: Guests that the audit log names.
+MAX_LOGGED = 20
 #: A window, what computes its occurrences, and its guests.
 Loaded = tuple[Window, Occurrences, Members]
 
@@ -53,7 +55,8 @@ def create(tx: Tx, person: Person, request: WindowRequest, now: datetime, calend
     window = Window(f"window-{uuid.uuid4()}", team_id, request.name, body, definition.revision(), person.id, at, at)
     window_store.add(tx, window)
     window_store.put_calendars(tx, window.id, [calendar_url.seal(tx, window.id, item) for item in calendars])
-    WINDOWS.log(tx, window, "create", "created", now)
+    named = ", ".join(members.of(tx, window).names[:MAX_LOGGED])
+    WINDOWS.log(tx, window, "create", "created", now, **({"guests": named} if named else {}))
     return window
 
 

@@ -12,6 +12,7 @@ from nanny_ops.protocol.text.units import percent, release, share, size
 SEPARATE_FIELDS = (
     "condition",
     "story",
+    "patch_times",
     "known",
     "reported",
     "usage",

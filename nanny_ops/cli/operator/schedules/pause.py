@@ -33,11 +33,14 @@ def pause(
     if lifetime and until:
         raise SettingsError("Give one of --until and --for.")
     with connect() as client:
+        before = client.pause_status()
         status = client.pause_changes(reason, stamp(now() + timedelta(seconds=lifetime)) if lifetime else until)
     if as_json:
         show_one(asdict(status), as_json=True)
         return
-    print_lines(dict.fromkeys(one.text for one in status.pauses))
+    texts = dict.fromkeys(one.text for one in status.pauses)
+    print_lines(texts)
+    print_lines(dict.fromkeys(f"This replaces: {one.text}" for one in before.pauses if one.text not in texts))
     print_lines(["These tasks finish their present steps:" if status.running else "No task is in progress."])
     print_lines([f"{task.title}: {task.progress}" for task in status.running], indent=2)
     if others := status.running_count - len(status.running):

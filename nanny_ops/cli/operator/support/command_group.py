@@ -288,7 +288,7 @@ class WithDryRun(NounCommand):
     def get_params(self, ctx: Any) -> list[Any]:
         """Return all options, with ``--dry-run`` before ``--help``."""
         *params, last = super().get_params(ctx)
-        return [*params, _flag(last, DRY_RUN, "Only show what would be deleted.", _remember), last]
+        return [*params, _flag(last, DRY_RUN, "Only show what would be lost or interrupted.", _remember), last]
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command."""

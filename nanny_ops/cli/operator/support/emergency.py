@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-_HELP = "Go ahead outside a guest's maintenance window; the audit log records the reason."
+_HELP = "Go ahead outside a guest's window, or undo an update during a pause; the audit log records the reason."
 Emergency = Annotated[str, typer.Option("--emergency", metavar="REASON", help=_HELP)]
 
 

@@ -16,10 +16,10 @@ from nanny_ops.cli.operator.support.list_follower import Every, Watched
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
 from nanny_ops.cli.operator.windows import window_view
 from nanny_ops.cli.terminal import text_input
-from nanny_ops.cli.terminal.table import AsJson, Limit
+from nanny_ops.cli.terminal.table import AsJson, Limit, print_lines
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError, ValidationFailed
-from nanny_ops.protocol.text import text_file
+from nanny_ops.protocol.text import printed_command, text_file
 from nanny_ops.protocol.window import MAX_CALENDAR, WindowRequest
 
 app = Noun("Maintenance windows: times at which patching is allowed.")
@@ -84,7 +84,11 @@ def add(window: Name, as_json: AsJson = False, **given: Any) -> None:
     options = Options(**given)
     request = _define(WindowRequest(name=window, time_zone=""), options)
     with connect() as client:
-        window_view.show_window(client.add_window(_with_guests(client, request, options)), as_json=as_json)
+        added = client.add_window(_with_guests(client, request, options))
+    window_view.show_window(added, as_json=as_json)
+    if added.guests and not as_json:
+        command = f"nanny-ops schedule add NAME --window {printed_command.quote(added.name)} --guest GUEST"
+        print_lines([f"These guests now get updates only from a run during this window. To add one, run '{command}'."])
 
 
 @app.command("list")

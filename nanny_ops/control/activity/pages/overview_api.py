@@ -10,6 +10,7 @@ from nanny_ops.control.guest_state import nights, seen
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.patching.failure import unheld_pins
+from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.state import Control
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.overview import Attention, FleetOverview, NextRun
@@ -28,7 +29,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
         runs = [
             NextRun(schedule=schedule.name, start=schedule.next.start, local_start=schedule.next.local_start)
             for schedule in fleet.schedules
-            if schedule.next
+            if schedule.next and not schedule_view.pause_over_next_run(tx, schedule, now)
         ]
         last_day = order_history.visible(person, since=now - timedelta(days=1))
         machines = fleet.history.machines.by_id

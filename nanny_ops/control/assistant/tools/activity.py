@@ -1,6 +1,7 @@
 """What has happened in the fleet, and what is planned."""
 
 from collections import Counter
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Literal
 
@@ -14,6 +15,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import proxmox_store, task_store
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.rollouts import view as rollout_view
@@ -218,6 +220,7 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
         for item in windows
     ]
     summary = f"{count(schedule_count, 'schedule')} and {count(window_count, 'maintenance window')}."
+    summary += "".join(f" {pause.text}" for pause in pause_store.of_teams(view.tx, view.person.teams, view.now))
     if doubtful := [item.name for item in schedules if item.warnings]:
         summary += f" {join_first(doubtful)} may not work as requested."
     if len(windows) == window_count and (starts := [(item.next.start, item.name) for item in windows if item.next]):
@@ -233,12 +236,15 @@ def next_runs(view: FleetView, args: Check) -> ToolResult:
     for target in args.machines(view):
         runs = next_run.by_target(view.tx, target.team_id, view.now).get(target.patch_id)
         values = {"schedule": runs[0].name, "next_run": minute(runs[0].at)} if runs else {}
+        if runs and (pause := pause_store.of_team(view.tx, target.team_id, view.now)):
+            values["next_run"] = values["next_run"] if pause.until and pause.until <= runs[0].at else "after the pause"
         verdicts.append((target, bool(runs), {"status": target.status, **values}))
     result = tally(verdicts, args, "are in a schedule", "are in no schedule that will run", "", "/api/schedules")
     if len(verdicts) == 1 and (only := verdicts[0][0]).vmid:
         times = patch_times.of_guest(view.tx, proxmox_store.guest(view.tx, only.id, [only.team_id]), view.now)
         if times is not None:
-            return extend(result, " ".join(f"{label.capitalize()}: {text}." for label, text in times.facts.items()))
+            facts = " ".join(f"{label.capitalize()}: {text}." for label, text in times.facts.items())
+            return replace(result, summary=f"Patch times of {only.name}. {facts}")
     if all(is_scheduled for _, is_scheduled, _ in verdicts):
         return result
     return extend(result, "A schedule does not count for an excluded guest, or a stopped one that it does not start.")

@@ -80,6 +80,8 @@ def change_window(context: Context, key: str) -> Found:
     old = row.definition
     yield originals.Window.read(context.tx, row.id)
     rest = replace(new, team_id=old.team_id, blackouts=old.blackouts, time_zone=new.time_zone or old.time_zone)
+    if {*old.guest_ids} <= {*new.guest_ids} and {*old.tags} <= {*new.tags}:  # further guests are no loss
+        rest = replace(rest, guest_ids=old.guest_ids, tags=old.tags)
     if fields := definition.changed_fields(asdict(old), asdict(rest)):
         users = [one.name for one in schedule_store.filter_by(context.tx, window_id=row.id)]
         text = f"The window {row.name} ({_start(old)}) loses its earlier {fields.replace('_', ' ')}."

@@ -29,7 +29,7 @@ async def show_rollback(visit: AsVisit, snapshot_id: str) -> Response:
 @directory.action("Roll a guest back to a snapshot", "/console/guests", also="rollback undo revert restore")
 async def create_rollback(visit: AsVisit) -> Response:
     """Order a rollback, once however often its form is sent."""
-    request = await read_record(visit, RollbackRequest, "agent_id", "vmid", "snapshot")
+    request = await read_record(visit, RollbackRequest, "agent_id", "vmid", "snapshot", "emergency")
     key = (await texts(visit)).get("key", "")[: order_api.KEY_LENGTH]
     order, _ = await order_api.place_order(visit.control, visit.person, "rollback", request, key)
     return visit.redirect(f"/console/orders/{order.id}")

@@ -136,6 +136,7 @@ async def test_answer_names_the_ignored_parts_of_the_question(known: Site) -> No
     [
         ("When is db1 patched next?", "Next patch: none"),
         ("what is the maintenance window of db1?", "Window: "),
+        ("Is patching paused?", "maintenance window"),
         ("Stop all patching now", "'nanny-ops pause' stops all changes"),
     ],
 )

@@ -23,6 +23,7 @@ from nanny_ops.control.pause import switch
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.protocol.pause import PauseRequest
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
+from tests.support.form_fields import press
 from tests.support.typed_command import said, typed
 from tests.unit.control.cluster_site import TEAM
 
@@ -285,3 +286,31 @@ def test_a_pause_ends_by_itself_and_one_without_an_end_is_announced_each_week(
     assert (len(keys(1)), keys(3)) == (1, [])
     fleet.put("/api/pause").raise_for_status()
     assert keys(0) == keys(6) != keys(8)
+
+
+def test_a_second_pause_keeps_the_reason_and_hides_the_next_run(sim: SimulatedFleet, fleet: TestClient) -> None:
+    said(f"schedule add night {daily(sim, 60)} {PLAIN}")
+    fleet.put("/api/pause", json={"reason": "outage", "until": (sim.now + timedelta(minutes=30)).isoformat()})
+    assert len(fleet.get("/api/overview").json()["next_runs"]) == 1
+    assert "This replaces: " in said("pause")
+    (found,) = fleet.get("/api/pause").json()["pauses"]
+    assert (found["reason"], found["until"]) == ("outage", None)
+    assert fleet.get("/api/overview").json()["next_runs"] == []
+    assert said("schedule preview night").count("The next run is skipped.") == 1
+
+
+def test_further_guests_of_a_window_are_no_loss(sim: SimulatedFleet) -> None:
+    assert "These guests now get updates only from a run during this window." in give_window(sim, 120)
+    assert "loses" not in said("window change own --guest mail --dry-run")
+    assert "loses its earlier guest ids" in said("window change own --clear-guests --guest mail --dry-run")
+    assert "patch times" not in said("guest show mail")
+
+
+def test_a_refused_form_asks_for_the_reason(sim: SimulatedFleet, console: TestClient) -> None:
+    give_window(sim, 120)
+    page = console.get("/console/guests/guest-110").text
+    assert 'name="emergency"' not in page
+    with pytest.raises(AssertionError, match="may be interrupted only") as refused:
+        press(console, page, "Reboot")
+    press(console, str(refused.value), "Reboot", emergency="ticket 7")
+    assert "ticket 7" in emergencies(sim)

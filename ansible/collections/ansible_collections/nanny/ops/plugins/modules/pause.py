@@ -25,7 +25,7 @@ options:
     choices: [present, absent]
     default: present
   reason:
-    description: The reason, which the status, each page and each refusal show.
+    description: The reason, which the status, each page and each refusal show. By default, a pause keeps its reason.
     type: str
     default: ""
   until:
@@ -78,6 +78,8 @@ def work(module, plane):
     options, status = module.params, plane.ask("pause")
     before = _terms(status["pauses"][0]) if status["paused"] else {}
     after = _terms(options) if options["state"] == "present" else {}
+    if after and before:
+        after["reason"] = after["reason"] or before["reason"]
     if after and options["until"] and not after["until"]:
         module.warn("until has passed, so this task no longer pauses changes.")
     elif after and not module.check_mode:  # also if nothing differs, since a further team may not be paused yet
