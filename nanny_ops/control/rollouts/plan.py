@@ -167,7 +167,9 @@ def _make(
     targets, closed = guest_window.divide(Availability(tx, team_id, (), now), request, targets, span)
     skipped = [*refused, *closed, *chosen.skipped]
     if not targets:
-        raise _no_target(request, skipped, selection_warning.find(tx, team_id, request.select, request.exclude))
+        # The others that are skipped may not have the CVE at all.
+        named = closed if closed and request.policy.cves else skipped
+        raise _no_target(request, named, selection_warning.find(tx, team_id, request.select, request.exclude))
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
     strict = only is None and not (request.select.updates or request.policy.cves)
     starts = [one.start for one in spans]

@@ -299,10 +299,15 @@ def test_a_second_pause_keeps_the_reason_and_hides_the_next_run(sim: SimulatedFl
     assert said("schedule preview night").count("The next run is skipped.") == 1
 
 
-def test_further_guests_of_a_window_are_no_loss(sim: SimulatedFleet) -> None:
+def test_further_guests_of_a_window_are_no_loss(sim: SimulatedFleet, fleet: TestClient) -> None:
+    def losses(*guest_ids: str) -> str:
+        body = {"name": "own", "cron": daily(sim, 120), "duration_seconds": 3600, "guest_ids": guest_ids}
+        request = {"method": "PUT", "path": "/api/windows/own", "body": body}
+        return fleet.post("/api/losses", json=request).raise_for_status().text
+
     assert "These guests now get updates only from a run during this window." in give_window(sim, 120)
-    assert "loses" not in said("window change own --guest mail --dry-run")
-    assert "loses its earlier guest ids" in said("window change own --clear-guests --guest mail --dry-run")
+    assert "loses" not in losses("guest-110", "guest-111")
+    assert "loses its earlier guest ids" in losses("guest-111")
     assert "patch times" not in said("guest show mail")
 
 
