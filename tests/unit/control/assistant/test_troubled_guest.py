@@ -26,7 +26,7 @@ did the last patch of web1 go well? | {SYMPTOM}
 revert the nginx update on web1 | 'nanny-ops patch downgrade 101'
 can I go back to the old openssl on web2? | 'nanny-ops patch downgrade 102'
 which containers have no schedule? | are in no schedule
-is web2 in a schedule? | web2 is in no schedule
+is web2 in a schedule? | Patch times of web2. Schedules: none.
 which guests were not rolled back? | could not place 'not'
 which packages did web2 get yesterday? | No patch order
 how big are the snapshots of web2? | 'nanny-ops snapshot list'
