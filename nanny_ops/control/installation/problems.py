@@ -10,10 +10,10 @@ from nanny_ops.control.installation.checks import (
     certificates,
     control_plane,
     destinations,
-    pause,
     schedules,
     tokens,
 )
+from nanny_ops.control.installation.checks import pause as pause_check
 from nanny_ops.control.installation.problem import Problem, Tone
 from nanny_ops.control.settings import Settings
 
@@ -22,7 +22,7 @@ def find(tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> l
     """Return the problems of the control plane and those of some teams, the gravest first."""
     found = [*control_plane.find(tx, settings, now), *certificates.find(settings, now)]
     for team_id in teams:
-        found += pause.find(tx, team_id, now)
+        found += pause_check.find(tx, team_id, now)
         found += agents.find(tx, team_id, settings, now)
         found += schedules.find(tx, team_id, now)
         found += destinations.find(tx, team_id, now)

@@ -21,7 +21,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import offered_store
-from nanny_ops.control.rollouts import database, image_limit, updater_limit
+from nanny_ops.control.rollouts import databases, image_limit, updater_limit
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.application import ImagePlan
@@ -80,7 +80,7 @@ class Planner:
         self._has_rings = self._terms.versions == "tested" and bool(self._terms.rings) and len(machines) > 1
         self._start = starts[0] if starts else self._now
         changes = self._terms.policy.mode == "apply"
-        self._databases = database.among(self._tx, machines, self._upkeep)
+        self._databases = databases.among(self._tx, machines, self._upkeep)
         self._own = own_machine.warnings(self._tx, self._team_id, machines) if changes else {}
 
     def plan(self, machine: Candidate, ring: int, position: int) -> Entry:

@@ -108,8 +108,8 @@ def now(
 ) -> None:
     """Patch guests with snapshot, health check and rollback; 'now' is optional.
 
-    After a confirmation, each guest gets a snapshot or backup and its updates. The guest is rolled back if the health
-    check fails, and rebooted if an update requires a reboot.
+    After a confirmation, each guest gets a snapshot or backup and its updates. A guest is repaired if it fails, and
+    rebooted if an update requires that.
     """
     names, manner = patch_choice.split_values(names) or names or [], _Manner(yes, quiet, no_wait, as_json, fail_on)
     own = {"window": window, "until": until, "plan_hash": plan_hash, "accept_loss": accept_loss}

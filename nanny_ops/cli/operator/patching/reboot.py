@@ -56,7 +56,7 @@ def reboot(
 ) -> None:
     """Reboot a guest or host.
 
-    It asks first, and waits until the target is up again; the exit code is 1 unless that is confirmed.
+    It asks first, and exits with 1 unless the target is up again afterwards.
     """
     yes = yes or losses.IS_DRY_RUN.get()
     if as_json and not yes:

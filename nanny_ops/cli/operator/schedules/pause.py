@@ -26,9 +26,10 @@ def pause(
     lifetime: Annotated[int, duration("How long; 0 for no end.", "--for", plain="h", high=366 * 86_400)] = 0,
     as_json: AsJson = False,
 ) -> None:
-    """Stop all changes: no patch, reboot or node maintenance starts, whoever asks.
+    """Stop all changes.
 
-    Work that has begun finishes, and is listed. Scans, and the repair of a guest that a patch has broken, continue.
+    No patch, reboot or node maintenance starts, whoever asks. Work that has begun finishes, and is listed.
+    Scans, and the repair of a guest that a patch has broken, continue.
     """
     if lifetime and until:
         raise SettingsError("Give one of --until and --for.")
@@ -50,7 +51,10 @@ def pause(
 
 @resume_app.command()
 def resume(as_json: AsJson = False) -> None:
-    """Allow changes again after 'nanny-ops pause' or a restore."""
+    """Allow changes again.
+
+    This ends the pause that 'nanny-ops pause' or a restore has begun.
+    """
     with connect() as client:
         before = client.pause_status()
         status = client.resume_changes()

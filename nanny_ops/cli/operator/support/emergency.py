@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-_HELP = "Go ahead outside a guest's window, or undo an update during a pause; the audit log records the reason."
+_HELP = "Override a guest's maintenance window."
 Emergency = Annotated[str, typer.Option("--emergency", metavar="REASON", help=_HELP)]
 
 

@@ -107,7 +107,7 @@ ONLY_FOR_PROGRAMS = """
 """
 #: Tables and columns whose earlier values nobody misses: the progress of work, counters, and switches.
 BOOKKEEPING = re.compile(
-    r"(audit_head|wakeups|rollouts|rollout_targets|schedule_runs|runtime_settings)\..*|.*\.(updated|checked|due|next)_at"
+    r"(audit_head|pauses|wakeups|rollouts|rollout_targets|schedule_runs|runtime_settings)\..*|.*\.(updated|checked|due|next)_at"
     r"|schedules\.(start_at|paused_until)|users\.disabled|teams\.name"
 )
 

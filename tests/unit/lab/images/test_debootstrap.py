@@ -54,7 +54,7 @@ def test_debootstrap_gets_the_requested_options_and_logs_progress(
     caplog.set_level("INFO")
     play(program, f'echo "$DPKG_FORCE" "$@" >{tmp_path}/asked; echo "I: Retrieving InRelease"; sleep 0.6')
     module.debootstrap(tmp_path / "root", "trixie", "http://mirror.invalid/debian", ("lxc", "dbus"))
-    options = f"--variant=minbase --include=lxc,dbus trixie {tmp_path}/root http://mirror.invalid/debian"
+    options = f"--variant=minbase --include=lxc,dbus trixie {tmp_path}/root http://mirror.invalid/debian sid"
     assert (tmp_path / "asked").read_text() == f"unsafe-io {options}\n"
     assert "Debian trixie: step 1 of 6, downloading packages (1)" in caplog.text
 
