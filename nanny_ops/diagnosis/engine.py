@@ -12,6 +12,7 @@ from nanny_ops.diagnosis.history import NO_CHANGES, History, read_history
 from nanny_ops.diagnosis.measure import Probe, Value, Values, printable
 from nanny_ops.diagnosis.probes import PROBES, SOURCES, what_changed
 from nanny_ops.diagnosis.rule import Rule
+from nanny_ops.diagnosis.sources import last_good_state
 from nanny_ops.diagnosis.survey import PAUSE, Pending, Survey
 from nanny_ops.diagnosis.topics import names_only_an_error, topics_in
 from nanny_ops.diagnosis.verdict import Verdict, evaluate, rank, unconfirmed
@@ -104,9 +105,16 @@ def examine(survey: Survey, rules: Sequence[Rule]) -> Findings:
         gaps=survey.gaps,
         timeline=survey.timeline,
         changes=changes,
+        working=_working(survey) if "state_change" in rows else (),
         # A probe shortens the time limit of a search that it can do without.
         lacked=[output.failure for _, output in survey.lacked if not output.command.startswith("timeout ")],
     )
+
+
+def _working(survey: Survey) -> list[str]:
+    with suppress(Pending):
+        return last_good_state.serving(survey)
+    return []
 
 
 def _changes(survey: Survey) -> History:

@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
+from nanny_ops.diagnosis import failed_peers
 from nanny_ops.diagnosis.history import NO_CHANGES, History
 from nanny_ops.diagnosis.measure import Values, printable
 from nanny_ops.diagnosis.probes import PROBES
@@ -42,6 +43,7 @@ class Findings:
     changes: History = NO_CHANGES
     #: Why readings that the probes needed are lacking.
     lacked: Sequence[str] = ()
+    working: Sequence[str] = ()
 
     def to_diagnosis(self, history: Sequence[StepResults], partial: str = "") -> Diagnosis:
         """Return the answer, with the traces of the history as further evidence."""
@@ -54,6 +56,8 @@ class Findings:
             answer,
             ebpf_evidence="\n".join(printable(f"{trace.name}: {trace.summary}") for trace in traces if trace.success),
             healthy=healthy,
+            working=list(self.working),
+            unreachable=failed_peers.named_by([*self.causes[:MAX_CAUSES], *self._leads()[:MAX_LEADS]]),
             unchecked=_by_reason(gaps),
             unchecked_count=len(dict(gaps)),
             partial=limit or self._lack(),
@@ -150,7 +154,10 @@ class Findings:
 
     def _healthy(self) -> list[str]:
         """Describe each subject that was checked completely and matched no rule."""
-        excluded = self._faulty() | dict([*self.gaps, *self._inconclusive()]).keys()
+        failing = {
+            PROBES[name].subject for name, rows in self.measures.items() if any(map(PROBES[name].is_failure, rows))
+        }
+        excluded = self._faulty() | failing | dict([*self.gaps, *self._inconclusive()]).keys()
         lines: dict[str, list[str]] = {}
         for name, rows in self.measures.items():
             probe = PROBES[name]

@@ -47,6 +47,8 @@ class Probe:
     relies_on: tuple[str, ...] = ()
     #: Whether a measure shows neither a fault nor health; unless a rule matches, it is listed as not checked.
     is_inconclusive: Callable[[Values], bool] = lambda _: False
+    #: Whether a measure shows a failure. Its subject is then not called normal, even if no rule makes it a cause.
+    is_failure: Callable[[Values], bool] = lambda _: False
 
     @functools.cached_property
     def fields(self) -> dict[str, str]:

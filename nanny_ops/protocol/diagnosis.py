@@ -170,3 +170,7 @@ class Diagnosis:
     opinion: Cause | None = None
     #: Causes, then leads, of the rules that a model with verified evidence holds to be false or unrelated.
     disputed: list[Cause] = field(default_factory=list)
+    #: The services, ports and sockets that were seen serving; empty if the target has no last good state.
+    working: list[str] = field(default_factory=list)
+    #: The addresses of other machines to which a connection has failed, according to the quoted log lines.
+    unreachable: list[str] = field(default_factory=list)

@@ -21,6 +21,7 @@ from nanny_ops.control.investigations.action import Approvals, proposed_actions
 from nanny_ops.control.investigations.context import readable_folders, with_changes
 from nanny_ops.control.investigations.model import Decision
 from nanny_ops.control.investigations.patch_cause import with_story
+from nanny_ops.control.investigations.peers import with_peers
 from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.investigations.step import check_step, limit_results, read_results, with_omissions
 from nanny_ops.control.investigations.transcripts import ASSISTANT, RULES, Transcript
@@ -212,7 +213,9 @@ def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
 def _finish(
     tx: Tx, transcript: Transcript, diagnosis: Diagnosis, provider: str, status: Status, now: datetime
 ) -> StoredOrder:
-    diagnosis = with_changes(tx, transcript.order, with_story(tx, transcript.order, diagnosis), now)
+    diagnosis = with_changes(
+        tx, transcript.order, with_story(tx, transcript.order, with_peers(tx, transcript.order, diagnosis)), now
+    )
     result = {
         "resolution": f"{diagnosis.root_cause}\n{diagnosis.resolution_plan}".strip(),
         "diagnosis": diagnosis,

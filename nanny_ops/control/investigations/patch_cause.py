@@ -6,7 +6,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import story
+from nanny_ops.control.patching.failure import failure_history, story
+from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
@@ -18,6 +19,7 @@ RULE = "failed-patch"
 #: The rule with which the node judges whether a regression is the subject of the question.
 _OF_NODE = "regression-after-patch"
 _ANOTHER_MATTER = "This may be another matter; 'nanny-ops status' has its next step."
+_REPAIRED = PlanStep(text="The next dry run of this target records the repair.", is_aside=True)
 
 
 def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
@@ -27,12 +29,15 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
     """
     if order.created_by in {trigger.SCHEDULE, trigger.FAILED_PATCH}:
         return diagnosis
-    target = story.at(tx, order.team_id, status_update.place(tx, order))
+    place = status_update.place(tx, order)
+    target = story.at(tx, order.team_id, place)
     if target.story is None or not target.needs_attention:
         return diagnosis
     cause = _cause(target.words, target.story)
     is_cause = target.condition.state == "needs_repair"
-    if target.condition.state == "regressed" and _is_about_other_trouble(diagnosis):
+    if is_cause and _is_contradicted(failure_history.at(tx, place).damage, diagnosis):
+        cause, is_cause = replace(cause, title=f"Earlier, and working now: {cause.title}", plan=[_REPAIRED]), False
+    elif target.condition.state == "regressed" and _is_about_other_trouble(diagnosis):
         cause = replace(cause, plan=[PlanStep(text=_ANOTHER_MATTER, is_aside=True)])
     elif target.condition.state == "regressed":
         is_cause = True
@@ -49,6 +54,13 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
         causes=[cause, *diagnosis.causes],
     )
     return with_timeline(diagnosis, [])
+
+
+def _is_contradicted(damage: Damage | None, diagnosis: Diagnosis) -> bool:
+    """Return whether the checks have seen all that a patch had broken at work again."""
+    if damage is None or not damage.lost or damage.failed_probes or damage.failed_clients:
+        return False
+    return set(damage.lost) <= set(diagnosis.working)
 
 
 def _is_about_other_trouble(diagnosis: Diagnosis) -> bool:

@@ -134,6 +134,7 @@ PROBES = (
         FollowedService,
         followed_services,
         normal="{unit} is {state}, and last logged: {last_line}",
+        is_failure=lambda row: bool(row["failing"]),
         relies_on=("logs of services",),
     ),
     Probe("held_service", "services", HeldService, held_services),

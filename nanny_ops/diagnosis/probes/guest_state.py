@@ -218,7 +218,15 @@ def pci_devices(survey: Survey) -> Iterator[PciDevice]:
 
 PROBES = (
     Probe("guest", "guest state", Guest, guests, normal="{guest} is {status}", relies_on=("guest configuration",)),
-    Probe("guest_agent", "guest agent", GuestAgent, guest_agent, targets=("vm",), normal="answers: {answers}"),
+    Probe(
+        "guest_agent",
+        "guest agent",
+        GuestAgent,
+        guest_agent,
+        targets=("vm",),
+        normal="answers: {answers}",
+        is_failure=lambda row: not row["answers"],
+    ),
     Probe("nesting", "container features", Nesting, nesting, targets=("container",)),
     Probe("bind_mount", "mount points", BindMount, bind_mounts, targets=("node", "container"), normal="{path} exists"),
     Probe("pci_device", "PCI devices", PciDevice, pci_devices, targets=("vm",), normal="{address} uses {driver}"),

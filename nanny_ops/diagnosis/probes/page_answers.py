@@ -203,5 +203,6 @@ PROBES = (
         page_answers,
         normal="{url} gives {answer}",
         is_inconclusive=lambda row: row["kind"] == "silent",
+        is_failure=lambda row: bool(row["kind"]),
     ),
 )

@@ -244,7 +244,21 @@ def clusters(survey: Survey) -> Iterator[Cluster]:
 
 
 PROBES = (
-    Probe("upstream", "web requests", Upstream, upstreams, normal="{proxy} passes {site} to {peer}, which listens"),
+    Probe(
+        "upstream",
+        "web requests",
+        Upstream,
+        upstreams,
+        normal="{proxy} passes {site} to {peer}, which listens",
+        is_failure=lambda row: not row["listening"],
+    ),
     Probe("web_server", "web requests", WebServer, web_servers, normal="{proxy} serves {sites}"),
-    Probe("cluster", "PostgreSQL clusters", Cluster, clusters, normal="{cluster} is {status} on port {port}"),
+    Probe(
+        "cluster",
+        "PostgreSQL clusters",
+        Cluster,
+        clusters,
+        normal="{cluster} is {status} on port {port}",
+        is_failure=lambda row: not (row["online"] or row["other_online"]),
+    ),
 )

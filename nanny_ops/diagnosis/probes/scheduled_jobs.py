@@ -139,7 +139,14 @@ def _ignored(survey: Survey, path: str) -> str:
 
 
 PROBES = (
-    Probe("timer", "scheduled jobs", ScheduledJob, timers, normal="{job} runs at {schedule}; {last}"),
+    Probe(
+        "timer",
+        "scheduled jobs",
+        ScheduledJob,
+        timers,
+        normal="{job} runs at {schedule}; {last}",
+        is_failure=lambda row: bool(row["fault"]),
+    ),
     Probe("cron_job", "scheduled jobs", ScheduledJob, cron_jobs, normal="{job} runs at {schedule}"),
     Probe("rejected_table", "scheduled jobs", RejectedTable, rejected_tables),
 )

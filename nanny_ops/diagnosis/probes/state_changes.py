@@ -156,4 +156,13 @@ def _product(name: str) -> str:
     return re.sub(r"(?:-server|d)$", "", unit_table.stem(name))
 
 
-PROBES = (Probe("state_change", "last good state", StateChange, state_changes, normal="{change}"),)
+PROBES = (
+    Probe(
+        "state_change",
+        "last good state",
+        StateChange,
+        state_changes,
+        normal="{change}",
+        is_failure=lambda row: bool(row["lost"]),
+    ),
+)

@@ -66,3 +66,12 @@ def last_ran(survey: Survey, unit: str) -> float | None:
             if entry and entry.steady and change.lost and change.item.name == unit:
                 return known.age(entry.last)
     return None
+
+
+def serving(survey: Survey) -> list[str]:
+    """Return the names of what serves now. Pages are left out, since a wrong page can have a good status."""
+    known = optional(comparison, survey)
+    if known is None:
+        return []
+    lost = {change.item.name for change, _ in known.changes if change.lost}
+    return [item.name for item in known.present.items if item.works and item.kind != "page" and item.name not in lost]

@@ -4,8 +4,10 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.investigations import patch_cause, trigger
+from nanny_ops.control.investigations import patch_cause, peers, trigger
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
 from tests.fakes.simulated_fleet import TEAM
 from tests.fakes.troubled_fleet import TroubledFleet
@@ -33,3 +35,34 @@ def test_a_field_and_no_sentence_says_that_a_regression_is_another_matter() -> N
     for is_aside in (True, False):
         lead = replace(FULL, rule="regression-after-patch", plan=[PlanStep(text="Any words.", is_aside=is_aside)])
         assert patch_cause._is_about_other_trouble(replace(OF_RULES, causes=[], leads=[lead])) is is_aside
+
+
+def test_a_failure_that_the_checks_contradict_is_only_a_lead(database: Database, now: datetime) -> None:
+    sim = TroubledFleet(database, now, "shop")
+    sim.leave("shop", "needs_repair")
+    (order,), _ = database.read_now(lambda tx: order_store.page(tx, None, [TEAM], 1, 0))
+    lost = database.read_now(lambda tx: failure_history.at(tx, status_update.place(tx, order)).damage.lost)
+    assert lost
+
+    def rules(working: list[str]) -> tuple[list[str], list[str]]:
+        seen = replace(OF_RULES, working=working)
+        found = database.read_now(lambda tx: patch_cause.with_story(tx, replace(order, created_by="user-1"), seen))
+        return [one.rule for one in found.causes], [one.rule for one in found.leads]
+
+    assert rules(lost) == ([FULL.rule], [patch_cause.RULE])
+    assert rules(["cron.service"]) == ([patch_cause.RULE, FULL.rule], [])
+
+
+def test_the_guest_behind_an_unreachable_address_is_named(database: Database, now: datetime) -> None:
+    sim = TroubledFleet(database, now, "shop", "mail")
+    sim.order("shop")
+    sim.report("mail", body={"addresses": ["192.0.2.103"]})
+    (order,), _ = database.read_now(lambda tx: order_store.page(tx, None, [TEAM], 1, 0))
+
+    def plan(address: str) -> str:
+        seen = replace(OF_RULES, unreachable=[address])
+        return database.read_now(lambda tx: peers.with_peers(tx, order, seen)).resolution_plan
+
+    assert plan("192.0.2.103").startswith("192.0.2.103 is the guest mail (")
+    assert plan("192.0.2.103").endswith("run 'nanny-ops investigate mail'.\nEnlarge it.")
+    assert plan("192.0.2.10") == "Enlarge it."
