@@ -85,7 +85,25 @@ class KnownRegression:
     @property
     def is_news(self) -> bool:
         """Return whether it is current, is known to occur still, and no message has reported it."""
-        return self.is_current and self.announced_at is None and self.symptom.state == FAILS
+        is_due = self.symptom.state == FAILS and not self.may_be_passing
+        return self.is_current and self.announced_at is None and is_due
+
+    @property
+    def may_be_passing(self) -> bool:
+        """Return whether it is only an error line that has not occurred again since the check that found it.
+
+        A visitor's mistake causes such lines in a service that works.
+        """
+        symptom = self.symptom
+        if symptom.signal != ERROR_LINE or self.is_regression or symptom.fails_every_request:
+            return False
+        return min(parse_reported(symptom.last_at) or self.last_seen_at, self.last_seen_at) <= self.found_at
+
+    @property
+    def subject(self) -> str:
+        """Return what fails; the subject of an error line is only a few of its words."""
+        symptom = self.symptom
+        return (symptom.service or "a service") if symptom.signal == ERROR_LINE else symptom.subject
 
     @property
     def since(self) -> datetime:

@@ -105,7 +105,7 @@ def _of_regression(tx: Tx, team_id: str, group: Group, histories: Mapping[Target
         packages=[" ".join(version) for version in first.likely],
         story=story.of_regression(tx, team_id, place, histories[place], first),
         signal=first.symptom.signal,
-        subject=first.symptom.subject,
+        subject=first.subject,
     )
 
 
@@ -114,7 +114,7 @@ def _of_failures(tx: Tx, team_id: str, group: Group, histories: Mapping[TargetId
         failures = [
             Failure(
                 signal=one.symptom.signal,
-                subject=one.symptom.subject,
+                subject=one.subject,
                 story=story.of_regression(tx, team_id, place, histories[place], one),
             )
             for one in group[place][:PER_TARGET]

@@ -278,9 +278,18 @@ def test_a_failure_that_an_earlier_release_has_announced_is_not_mailed_again(sim
     marks = {"announced_at": sim.now, "announced_for": "rollout-1", "run_id": "rollout-1"}
     symptoms = [failure(sim, "shop", signal="error_line"), failure(sim, "shop", signal="service"), crash(sim, "shop")]
     store(sim, {200 + number: stored(sim, "old", one, **marks) for number, one in enumerate(symptoms)})
-    store(sim, {300: stored(sim, "untold", symptoms[0])})
+    store(sim, {300: stored(sim, "untold", symptoms[0], found_at=sim.now - timedelta(days=1))})
     announce(sim)
     assert titles(sim) == ["untold: new errors in the log of export; new failure, cause unknown"]
+
+
+@pytest.mark.parametrize(("hours_ago", "is_mailed"), [(30, False), (2, True)])
+def test_error_lines_are_mailed_only_if_they_continue(sim: ObservedFleet, hours_ago: int, is_mailed: bool) -> None:
+    last_at, found_at = stamp(sim.now - timedelta(hours=hours_ago)), sim.now - timedelta(days=1)
+    lines = failure(sim, "shop", "client intended send", "error_line", service="nginx.service", last_at=last_at)
+    store(sim, {300: stored(sim, "web1", lines, found_at=found_at)})
+    announce(sim)
+    assert titles(sim) == ["web1: new errors in the log of nginx.service; new failure, cause unknown"] * is_mailed
 
 
 def test_the_mail_on_500_guests_is_short_and_describes_the_one_different_failure(sim: ObservedFleet) -> None:
