@@ -6,8 +6,9 @@ from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guest_state import store
-from nanny_ops.control.guest_state.attempt import Attempt
+from nanny_ops.control.guest_state.attempt import Attempt, Mark
 from nanny_ops.control.guest_state.history import History
+from nanny_ops.control.patching import rollback, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.protocol.result_record import ResultRecord
 
@@ -20,10 +21,12 @@ class Loss(NamedTuple):
 
     attempt: Attempt
     record: ResultRecord
+    #: Whether an admin has ordered the rollback; the attempt then stands for that order.
+    is_requested: bool = False
 
 
 def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
-    """Return the losses by the id of their machine, oldest first. Without a recent failure, nothing is read."""
+    """Return the losses by the id of their machine, oldest first."""
     since = now - SHOWN_FOR
     recent = {one.order_id: one for one in history.troubles if one.order_id and one.at >= since}
     of_targets = store.target_verdicts(tx, [(one.parent_id, one.machine) for one in recent.values() if one.parent_id])
@@ -34,4 +37,8 @@ def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
         stored = of_targets.get((one.parent_id, *one.machine.place)) or of_orders.get(one.order_id)
         if stored and (values := (verdict := patch_verdict.read(stored)).discarded()):
             found[one.machine.id].append(Loss(one, verdict.kept().adding(data_loss=values)))
-    return found
+    for order in store.rollbacks_by_admins(tx, history.teams, since, rollback.DONE):
+        if machine := history.machines.at(status_update.place(tx, order), order.created_at):
+            requested = Attempt(machine, order.created_at, Mark.ROLLED_BACK, order.id)
+            found[machine.id].append(Loss(requested, rollback.discarded(tx, order), is_requested=True))
+    return {key: sorted(losses, key=lambda loss: loss.attempt.at) for key, losses in found.items()}

@@ -37,6 +37,7 @@ from nanny_ops.protocol.verdict import DOWN
 #: ``warn``: it works, and there is something to do or to check. ``ok``: there is nothing to do.
 Tone = Literal["bad", "warn", "ok"]
 _EARLIER_LOSS = "rolled back after an earlier patch"
+_REQUESTED = "rolled back by an admin"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -149,13 +150,15 @@ def _event(attempt: Attempt) -> str:
 
 def _with_losses(state: State | None, losses: Sequence[Loss]) -> State:
     """Return the item of a machine with the data that recent rollbacks discarded, also after further patches."""
-    if state is None:
-        last = losses[-1].attempt
+    last, _, is_requested = losses[-1]
+    # What an earlier patch has installed, and the result of its health check, are history after an admin's rollback.
+    if state is None or (is_requested and state.tone == "ok" and state.at < last.at):
+        headline = _REQUESTED if is_requested else _EARLIER_LOSS
         state = State(
             machine=last.machine,
             tone="ok",
-            title=f"{last.machine.name}: {_EARLIER_LOSS}",
-            record=result_record.of(_EARLIER_LOSS),
+            title=f"{last.machine.name}: {headline}",
+            record=result_record.of(headline),
             path=f"/console/orders/{last.order_id}",
             at=last.at,
             causes=frozenset(),

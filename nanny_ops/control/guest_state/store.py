@@ -20,6 +20,7 @@ from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import Outcome, Status
@@ -251,6 +252,16 @@ def order_verdicts(tx: Tx, ids: Collection[str]) -> dict[str, dict[str, Any] | N
         for some in chunks(sorted(ids))
         for row in tx.connection.execute(query.where(operations.c.id.in_(some)))
     }
+
+
+def rollbacks_by_admins(
+    tx: Tx, teams: Collection[str], since: datetime, outcomes: Collection[str]
+) -> list[StoredOrder]:
+    """Return the rollbacks that no run has ordered, oldest first."""
+    query = select(operations).where(operations.c.team_id.in_(teams), operations.c.kind == "rollback")
+    query = query.where(operations.c.created_at >= since, operations.c.parent_id.is_(None))
+    query = query.where(operations.c.outcome.in_(outcomes)).order_by(operations.c.created_at)
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(query)]
 
 
 def runs_since(tx: Tx, teams: Collection[str], since: datetime) -> list[Run]:

@@ -1,7 +1,10 @@
 """Orders to roll a guest back to a snapshot that an order made, and what to tell a person beforehand."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+
+import msgspec
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import rollback as advisory_rollback
@@ -37,18 +40,22 @@ from nanny_ops.control.patching import (
     status_update,
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.failure import downgrade_offer, pinned_fixes, pinning, undone_patch
+from nanny_ops.control.patching.failure import downgrade_offer, pinned_fixes, pinning, recent_updates, undone_patch
 from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol import kept_state
+from nanny_ops.protocol import data_loss, kept_state
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
 from nanny_ops.protocol.patch_order import ANY_STORAGE, PatchOptions
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.pins import from_output
 from nanny_ops.protocol.pve import pending_changes
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollback import RollbackPreview, RollbackRequest, permitting_operation
 from nanny_ops.protocol.snapshot import SnapshotRow
+from nanny_ops.protocol.text import phrases
+from nanny_ops.protocol.text.clock import parse_reported, stamp
 from nanny_ops.protocol.text.plural import first_of
 
 #: Outcomes after which the guest was rolled back, and those after which it may have been.
@@ -56,6 +63,8 @@ DONE = (Outcome.OK, Outcome.TARGET_STOPPED)
 DOUBTFUL = (Outcome.ROLLBACK_FAILED, Outcome.UNKNOWN, Outcome.AGENT_ERROR)
 UNCHECKED = "No health check has run since the rollback."
 BY_HAND = "Roll it back in Proxmox VE."
+#: Packages that a sentence names.
+NAMED = 8
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -135,8 +144,10 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             undone_patch.after_rollback(tx, order, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None and row.state in (*snapshot_store.MANAGED_STATES, "gone"):
             snapshot.mark(tx, row, "rolled_back", now, reason="")
-        if fixes := pinned_fixes.describe(tx, order.team_id, TargetId(scope, target)):
-            order_store.change(tx, order.id, reason=f"{order.reason} {fixes}".strip())
+        losses = discarded(tx, order).values("data_loss") if order.outcome in DONE and order.parent_id is None else ()
+        added = [*map(phrases.sentence, losses), pinned_fixes.describe(tx, order.team_id, TargetId(scope, target))]
+        if any(added):
+            order_store.change(tx, order.id, reason=" ".join(filter(None, [order.reason, *added])))
 
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Ask for an inventory, which would else show the guest as stopped for minutes."""
@@ -144,12 +155,24 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
 
 
+def discarded(tx: Tx, order: StoredOrder) -> ResultRecord:
+    """Return the period that a completed rollback has discarded, and the state that it has kept."""
+    scope, _ = status_update.place(tx, order)
+    row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
+    states = msgspec.convert((order.result or {}).get("kept_states", []), list[KeptState])
+    # The guest has written nothing since its shutdown for the kept state.
+    end = next((parse_reported(one.made_at) for one in states), None) or order.finished_at
+    start = row and (row.made_at or row.created_at)
+    periods = data_loss.periods(stamp(start), max(0, int((end - start).total_seconds()))) if start and end else []
+    return data_loss.kept(states).adding(data_loss=data_loss.describe(periods, 1, None))
+
+
 def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> RollbackPreview:
     """Say what a rollback to a snapshot would do, and what stands in its way. Raises NotFound."""
     row = snapshot.show(tx, person, snapshot_id, now)
     guest = proxmox_store.guest(tx, row.guest_id or "", person.teams)
     agent_id = selection_store.reporting(tx, [guest.team_id]).get((guest.scope, guest.node), "") if guest else ""
-    doubts = _warnings(tx, guest, row.name) if guest else []
+    doubts = _warnings(tx, guest, row.name, now) if guest else []
     try:
         _require_usable(tx, row)
         if (agent := agent_store.get(tx, agent_id, person.teams)) is None:
@@ -285,7 +308,19 @@ def _effects(guest: Guest) -> list[str]:
     ]
 
 
-def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
+def _undone_work(tx: Tx, guest: Guest, since: datetime, now: datetime) -> Iterator[str]:
+    """Yield the downgrades and the updates that a rollback to a snapshot of some time would undo."""
+    status = patch_status_store.find(tx, guest.scope, f"{guest.kind}:{guest.vmid}")
+    updates = undone_patch.installed_since(tx, status, since, now)
+    # An update that came after the snapshot is not in it, whether or not it was downgraded since.
+    fixes = [one.update for one in recent_updates.record_of(status).downgraded if one.at >= since]
+    if faulty := [one.source for one in fixes if not any(map(one.has, updates))]:
+        yield f"This undoes the downgrade of {first_of(faulty, NAMED)}, so its failure will return."
+    if updates:
+        yield f"This undoes the updates of {first_of(updates, NAMED)}."
+
+
+def _warnings(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
     warnings = list(served_storages.rollback_warnings(tx, guest))
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
     if downgrade_offer.of(tx, TargetId(guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
@@ -294,6 +329,7 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
         )
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
+    warnings += _undone_work(tx, guest, row.made_at or row.created_at, now) if row else ()
     if row and (earlier := _of_earlier_try(tx, row)):
         warnings.append(
             "This undoes only part of a run: the updates of its earlier patches stay. 'nanny-ops snapshot "

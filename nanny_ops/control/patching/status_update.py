@@ -179,7 +179,11 @@ def after_reboot(tx: Tx, order: StoredOrder, now: datetime) -> None:
         kernel = {} if found.get("in_container") else {"kernel": "", "kernel_build": ""}
         fresh = {"stale": {}, "restarted_at": stamp(now), "booted_at": stamp(now)}
         body |= {fleet_installed.KEY: found | kernel | fresh, CHECK_DUE: True}
-    patch_status_store.put(tx, replace(kept, body=body))
+    if kept.body.get("reboot_required") and order.outcome == Outcome.OK:
+        body |= STARTED_ANEW | {CHECK_DUE: True}
+    after = replace(kept, body=body)
+    patch_status_store.put(tx, after)
+    _emit_restart(tx, order, kept, after, now)
 
 
 def after_restart(tx: Tx, order: StoredOrder, unit: str, now: datetime) -> None:

@@ -77,6 +77,12 @@ def presumed(tx: Tx, place: TargetId, now: datetime) -> list[Version]:
     return sorted(one for one in versions if is_for_package_manager(one[0]) and one[0] not in replaced)
 
 
+def installed_since(tx: Tx, status: PatchStatus | None, since: datetime, now: datetime) -> list[str]:
+    """Return the packages that the recent patches of a target have installed since a time."""
+    later = (patch for patch in _recent(status, now) if patch.ended_at >= since)
+    return sorted({one.name for patch in later for one in _changes(tx, patch.order_id)})
+
+
 def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Compare what a check or a patch has stored about its target with the recent patches, and add it to those."""
     has_installed = order.spec.mode == "apply" and order.outcome in (Outcome.OK, Outcome.PARTIAL)

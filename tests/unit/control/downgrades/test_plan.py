@@ -6,8 +6,9 @@ import json
 import re
 from collections.abc import Callable
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import httpx
@@ -24,6 +25,8 @@ from nanny_ops.control.advisories.refresh import Delivery, Refresher
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.patching import rollback
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.agents.policy import PolicyReport
@@ -182,6 +185,23 @@ def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> N
     (snapshot,) = node.http.get("/api/snapshots").json()["items"]
     preview = node.http.get(f"/api/snapshots/{snapshot['id']}/rollback").json()
     assert "without a rollback, run 'nanny-ops patch downgrade web1'" in preview["warnings"][0]
+
+
+def test_a_rollback_warns_that_it_undoes_a_downgrade(node: Node) -> None:
+    def warnings(since: datetime) -> str:
+        guest = SimpleNamespace(scope=scope, kind="lxc", vmid=vmid)
+        return " ".join(node.write(lambda tx: list(rollback._undone_work(tx, guest, since, node.now))))
+
+    node.patch()
+    (snapshot,) = node.http.get("/api/snapshots").json()["items"]
+    scope, vmid = (
+        node.write(lambda tx: proxmox_store.guest(tx, snapshot["guest_id"], [DEFAULT]).scope),
+        snapshot["vmid"],
+    )
+    before_patch, node.now = node.now, node.now + timedelta(minutes=5)
+    node.downgrade("nginx")
+    assert "undoes the downgrade of nginx" in warnings(before_patch + timedelta(minutes=1))
+    assert "downgrade" not in warnings(before_patch)
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,7 @@
 """The one item of a guest in the console, the API and ``status``. The agents' results are synthetic."""
 
+import re
+from dataclasses import replace
 from datetime import datetime
 
 import pytest
@@ -9,7 +11,10 @@ from nanny_ops.cli.operator.fleet import status
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.guest_state import seen
+from nanny_ops.control.orders import order_service
+from nanny_ops.protocol.reboot import RebootRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support import careful
 from tests.support.operator_client import sign_in_as, submit
@@ -79,6 +84,35 @@ def test_the_report_of_a_patch_by_hand_tells_of_the_admins_rollback(sim: Package
     sim.database.write_now(lambda tx: agent_store.change(tx, "pve1", last_seen=sim.now))
     listed = console.get("/console/guests").text
     assert [f">{words}<" in listed for words in ("rolled back", "1 held", "1 other")] == [True, True, False]
+
+
+def test_an_admins_rollback_shows_the_discarded_period(sim: PackagedFleet, fleet: TestClient) -> None:
+    sim.publish("cart")
+    sim.order("shop", exclude=["libssl"])
+    (snapshot,) = fleet.get("/api/snapshots").json()["items"]
+    assert "This undoes the updates of cart." in fleet.get(f"/api/snapshots/{snapshot['id']}/rollback").text
+    sim.roll_back("shop")
+    (item,) = [one for one in fleet.get("/api/overview").json()["handled"] if "shop" in one["title"]]
+    assert item["title"] == "shop: rolled back by an admin"
+    period = re.search(r"Data loss: changes made (.+?) were discarded", item["detail"])[1]
+    assert "Installed" not in item["detail"]
+    assert period in fleet.get(f"/api/orders/{item['url'].rpartition('/')[2]}").json()["reason"]
+    sim.run(8 * 86400)
+    assert not overview_of(sim).states
+
+
+def test_a_reboot_ends_the_need_for_it(sim: PackagedFleet, fleet: TestClient) -> None:
+    def is_required() -> bool:
+        return fleet.get("/api/upkeep", params={"restart": "true"}).json()["total"] > 0
+
+    machine = sim.machines["shop"]
+    sim.check()
+    found = sim.database.read_now(lambda tx: patch_status_store.find(tx, "c", f"lxc:{machine.vmid}"))
+    sim.database.write_now(lambda tx: patch_status_store.put(tx, replace(found, body={"reboot_required": True})))
+    assert is_required()
+    sim.call(order_service.place, "reboot", RebootRequest(agent_id=machine.node, vmid=machine.vmid), "")
+    sim.run(600)
+    assert not is_required()
 
 
 def test_the_list_of_guests_shows_a_rollback_after_a_dry_run(sim: PackagedFleet, console: TestClient) -> None:
