@@ -154,6 +154,7 @@ ROUTERS = (
     drain_api.router,
     prune_api.router,
     loss_api.router,
+    loss_pages.router,
     pause_api.router,
     window_api.router,
     schedule_api.router,

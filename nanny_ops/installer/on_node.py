@@ -198,7 +198,7 @@ def _join(node: Node, invitation: Invitation, package: Package, wanted: Options,
     if not node.host.follow(command, stdin, terminal.say):
         raise MachineError(
             "The control plane runs, but not every node has joined and is healthy; the reason is above. "
-            f"Remove it and run '{' '.join(['./run install', *given])}' again."
+            f"Correct that problem, and run '{' '.join(['./run install', *given])}' again."
         )
 
 

@@ -14,7 +14,7 @@ from fastapi.routing import APIRoute
 from starlette.types import Receive, Scope, Send
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console import navigation
+from nanny_ops.control.console import freshness, navigation
 from nanny_ops.control.console import store as console_store
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.asset import HEADERS
@@ -55,7 +55,7 @@ class Visit:
     def redirect(self, url: str, notice: str = "") -> Response:
         """Go to a page, which shows the notice once."""
         if notice:
-            console_view.set_notice(self.request, notice)
+            console_view.set_notice(self.request, notice, getattr(self.request.state, "saved_copy", ""))
         return RedirectResponse(url, HTTPStatus.SEE_OTHER)
 
     def back(self, notice: str = "") -> Response:
@@ -99,7 +99,7 @@ class _PageRoute(APIRoute):
                 # The form of an ended session names the page to return to after signing in.
                 request = await admitted(request, self.path, strangers=True)
                 await _prepare(request)
-                response = await _ask_first(request) or await endpoint(request)
+                response = await _ask_first(request) or await _carry_out(request, endpoint)
             except RequestValidationError as error:
                 response = await _refuse(request, from_validation(list(error.errors())))
             except NannyError as error:
@@ -126,11 +126,22 @@ async def _prepare(request: Request) -> None:
                 raise ValidationFailed(f"{name[:64]}: contains a NUL character; remove it.", field=name)
 
 
+async def _carry_out(request: Request, endpoint: Handler) -> Response:
+    response = await endpoint(request)
+    if request.method == "POST":
+        freshness.remember(request, await request.form())
+    return response
+
+
 async def _ask_first(request: Request) -> Response | None:
     """Return the confirmation that a form still needs, or the form's page with its input if the answer was no."""
     if request.method != "POST":
         return None
     sent = await request.form()
+    if freshness.ONCE in sent:
+        if not request.scope["path"].startswith(browser.SIGN_IN_PAGE):
+            await visit_of(request)  # only a signed-in person gets the form's page with the refusal
+        freshness.require_new(request, sent)
     if not (losing_forms.find(request.scope["path"]) or any(name.startswith(QUESTION) for name in sent)):
         return None
     visit = await visit_of(request)

@@ -46,7 +46,8 @@ class View:
         self.key = secrets.token_hex(8)
         self.theme = request.cookies.get(THEME_COOKIE, "system")
         self.zone = zone_of(request)
-        self.notice = _read_notice(request)
+        #: The copy that undoes what the notice tells of.
+        self.saved_copy, _, self.notice = _read_notice(request).partition(":")
         #: What unfolds entries of the menu.
         self.in_use: frozenset[str] = getattr(request.state, "in_use", frozenset())
         self.pauses: list[StoredPause] = getattr(request.state, "pauses", [])
@@ -86,11 +87,12 @@ def zone_of(request: Request) -> tzinfo:
         return UTC
 
 
-def set_notice(request: Request, text: str) -> None:
+def set_notice(request: Request, text: str, saved_copy: str = "") -> None:
     """Have the next page show a sentence. It is signed, since other ports of this host can set cookies too."""
     # A cookie holds 4,096 bytes; quoting makes up to 3 of a character of ASCII, and up to 12 of another.
-    value = quote(display.short(text, 1000 if text.isascii() else 250), errors="replace")
-    browser.set_cookie(request, NOTICE_COOKIE, f"{_sign(request, value)}.{value}", 30)
+    value = quote(f"{saved_copy}:{display.short(text, 1000 if text.isascii() else 250)}", errors="replace")
+    session = getattr(request.state, "next_session", "") or browser.session_token(request)
+    browser.set_cookie(request, NOTICE_COOKIE, f"{_sign(session, value)}.{value}", 30)
 
 
 def _read_notice(request: Request) -> str:
@@ -98,11 +100,12 @@ def _read_notice(request: Request) -> str:
         return ""
     browser.set_cookie(request, NOTICE_COOKIE, "", 0)
     signature, _, value = request.cookies[NOTICE_COOKIE].partition(".")
-    return unquote(value) if hmac.compare_digest(signature.encode(), _sign(request, value).encode()) else ""
+    expected = _sign(browser.session_token(request), value)
+    return unquote(value) if hmac.compare_digest(signature.encode(), expected.encode()) else ""
 
 
-def _sign(request: Request, value: str) -> str:
-    return hmac.digest(browser.csrf_token(request).encode(), value.encode(), "sha256").hex()[:32]
+def _sign(session: str, value: str) -> str:
+    return hmac.digest(session.encode(), f"notice {value}".encode(), "sha256").hex()[:32]
 
 
 def template(name: str) -> Template:

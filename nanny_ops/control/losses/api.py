@@ -68,7 +68,7 @@ async def describe(
     except (BadRequest, Conflict, NotFound, ValidationFailed) as error:
         return Losses(losses=[], refusal=error.message if person.has_scope("read") else forecast.NEEDS_READ)
     if body.keep and (original := found.original):
-        await control.database.write(lambda tx: copies.keep(tx, original, now))
+        request.state.saved_copy = await control.database.write(lambda tx: copies.keep(tx, original, now))
     return Losses(losses=losses)
 
 

@@ -1,4 +1,4 @@
-"""The page on which the console asks before a form that loses something, or that has a question of its own."""
+"""The page on which the console asks before a form that loses something, or that has a question; and the undo."""
 
 from dataclasses import asdict, replace
 from hashlib import sha256
@@ -11,7 +11,7 @@ from nanny_ops.control.admin import pages as admin_pages
 from nanny_ops.control.console import directory
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.form_values import texts
-from nanny_ops.control.console.page import ANSWER, QUESTION, Visit, parse
+from nanny_ops.control.console.page import ANSWER, QUESTION, AsVisit, Visit, make_router, parse
 from nanny_ops.control.losses import api as loss_api
 from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.control.notifications import pages as notification_pages
@@ -26,6 +26,15 @@ from nanny_ops.protocol.loss import Loss, LossRequest
 
 #: A form shows the values that it replaces, so these losses need no question of their own.
 IN_SIGHT = frozenset({"settings", "address", "events"})
+router = make_router()
+
+
+@router.post("/saved-copies/{copy_id}/restore")
+@directory.action("Undo a deletion or a change", "/console", also="restore schedule window notification")
+async def restore_copy(visit: AsVisit, copy_id: str) -> Response:
+    """Make an object as it was before the last form."""
+    restored = await loss_api.restore_saved_copy(copy_id, visit.person, visit.control)
+    return visit.back(f"The {restored.kind} {restored.name} is restored.")
 
 
 async def confirmation(visit: Visit) -> Response | None:

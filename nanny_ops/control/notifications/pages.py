@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 from fastapi import Response
 
-from nanny_ops.control.console import directory
+from nanny_ops.control.console import directory, freshness
 from nanny_ops.control.console.form_values import split, texts
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.http.page import Paging
@@ -60,7 +60,7 @@ async def show_notification(visit: AsVisit, target: str, paging: Paging) -> Resp
         account, may_change = await _account_of(visit, found.id), True
     except Forbidden:
         account, may_change = None, False
-    values = {"target": found, "listed": listed, "rules": RULES, "may_change": may_change}
+    values = {"target": found, "listed": listed, "rules": RULES, "may_change": may_change, "digest": _digest(found)}
     return visit.render("notification.html", account=account and replace(account, password=""), **values)
 
 
@@ -82,11 +82,17 @@ async def add_notification(visit: AsVisit) -> Response:
 @directory.action("Change a notification", LIST, role="admin")
 async def change_notification(visit: AsVisit, target: str) -> Response:
     """Change a target; an empty URL or password stays as it is."""
+    found = await notification_api.get_notification_target(target, visit.person, visit.control)
+    freshness.require_current(await visit.request.form(), _digest(found), "notification")
     body = await read_change(visit, target)
     changed = await notification_api.change_notification_target(target, body, visit.person, visit.control)
     if body.url:
         return await _test(visit, changed, f"Saved {changed.name}. ")
     return visit.redirect(f"{LIST}/{changed.id}", f"Saved {changed.name}.")
+
+
+def _digest(target: NotificationTarget) -> str:
+    return freshness.digest(target.enabled, target.rules, target.events, target.recipients)
 
 
 async def read_change(visit: Visit, target: str) -> NotificationChange:

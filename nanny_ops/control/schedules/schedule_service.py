@@ -12,7 +12,7 @@ from nanny_ops.control.schedules import conflict, offline_order, own_window, wor
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules.run import SCHEDULES, advance
-from nanny_ops.control.schedules.span import skipped_start
+from nanny_ops.control.schedules.span import is_paused, skipped_start
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, local_time, occurrence
@@ -142,12 +142,14 @@ def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedu
 
 
 def resume(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:
-    """End a pause and undo a skip; idempotent. Raises Forbidden, NotFound."""
+    """End a pause, or else undo a skip. A skip of the very next run outlasts the pause. Raises Forbidden, NotFound."""
     schedule = advance(tx, SCHEDULES.get_to_change(tx, person, key), now)
     if schedule.paused_until is None and schedule.skip_at is None:
         return schedule
     SCHEDULES.log(tx, schedule, "resume", "resumed", now)
-    return _covering(tx, advance(tx, schedule_store.change(tx, schedule, paused_until=None, skip_at=None), now), now)
+    stays = is_paused(schedule, now) and schedule.skip_at == schedule.start_at
+    resumed = schedule_store.change(tx, schedule, paused_until=None, skip_at=schedule.skip_at if stays else None)
+    return _covering(tx, advance(tx, resumed, now), now)
 
 
 def skip(tx: Tx, person: Person, key: str, now: datetime) -> Schedule:

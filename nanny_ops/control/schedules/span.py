@@ -55,6 +55,8 @@ def skipped_start(schedule: Schedule, occurrences: Occurrences, now: datetime) -
     """Return the start that is to be skipped; a skip means the next occurrence, wherever an edit has moved that."""
     if schedule.skip_at is None or schedule.skip_at <= now:
         return None
+    if is_paused(schedule, schedule.skip_at):  # it counts again if the pause ends early
+        return schedule.skip_at
     return next((span.start for span in _unpaused(schedule, occurrences, now)), None)
 
 

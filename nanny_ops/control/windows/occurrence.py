@@ -193,7 +193,7 @@ def check(window: WindowRequest, now: datetime) -> None:
         raise ValidationFailed(f"A window has one start rule{given}; give cron, rrule, at or calendar.", field="cron")
     if not (0 if window.calendar else 1) <= window.duration_seconds <= MAX_DURATION:
         raise ValidationFailed(
-            "duration_seconds: a window needs a length of up to 31 days; write 7200 for two hours.",
+            "duration_seconds: a window needs a length of up to 31 days.",
             field="duration_seconds",
         )
     if 0 < window.duration_seconds <= window.jitter_seconds:

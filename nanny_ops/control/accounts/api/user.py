@@ -172,3 +172,4 @@ def set_session_cookie(request: Request, user_id: str, began: datetime, session_
     seconds = int(SESSION_IDLE.total_seconds())
     token = state_of(request).sessions.keyring.access_token(user_id, "user", began, session_id, seconds)
     browser.set_cookie(request, browser.host_cookie(request), token, seconds)
+    request.state.next_session = token

@@ -83,7 +83,7 @@ async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> 
     if user_id != visit.person.id:
         return visit.back("Password changed. The user's sessions have ended.")
     set_session_cookie(visit.request, user_id, visit.control.clock())
-    return visit.redirect("/console/account?changed=true")  # a notice would be signed for the old session
+    return visit.redirect("/console/account", "Password changed. Your other sessions have ended.")
 
 
 @router.post("/users/{user_id}/delete")
@@ -104,11 +104,11 @@ async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
 
 @router.get("/account")
 @directory.page("Your account", "permissions#users-and-teams", also="profile")
-async def show_own_account(visit: AsVisit, *, changed: bool = False) -> Response:
+async def show_own_account(visit: AsVisit) -> Response:
     """Show the person's own account."""
     settings, me = visit.control.settings, await get_current_user(visit.request, visit.person, visit.control)
     sign_in = {"required": settings.second_factor == "required", "has_provider": bool(settings.oidc_client_id)}
-    return visit.render("account_own.html", changed=changed, me=me, **sign_in, **CHOICES)
+    return visit.render("account_own.html", me=me, **sign_in, **CHOICES)
 
 
 def _hint(left: list[LeftBehind]) -> str:

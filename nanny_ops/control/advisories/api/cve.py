@@ -66,7 +66,7 @@ async def list_cves(
     paging: Paging,
     everything: Everything = False,
     state: Annotated[CountedState | None, Query(description="All that have this state on some target.")] = None,
-    package: Annotated[str, Query(max_length=255, description="A part of the name of a source package.")] = "",
+    package: Annotated[str, Query(max_length=255, description="A part of a source package, or of a CVE ID.")] = "",
     exploited: Annotated[bool, Query(description="Only those that CISA lists as exploited.")] = False,
     severity: Annotated[Severity, Query(description="Only those of at least this severity.")] = "negligible",
 ) -> CveList:

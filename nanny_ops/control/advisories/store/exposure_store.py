@@ -252,7 +252,8 @@ def page(
     if wanted.exploited:
         chosen &= column.exploited > 0
     if wanted.package:
-        chosen &= column.packages.icontains(wanted.package, autoescape=True)
+        is_id = wanted.package.upper().startswith("CVE-")
+        chosen &= (column.cve if is_id else column.packages).icontains(wanted.package, autoescape=True)
     packages, severity, exploited, epss = (func.max(column[name]) for name in Total._fields[1:5])
     sums = (func.sum(column[name]) for name in ("open", *COUNTED))
     query = select(column.cve, packages, severity, exploited, epss, *sums).where(chosen).group_by(column.cve)

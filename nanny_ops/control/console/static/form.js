@@ -6,10 +6,18 @@ const selected = new Set();
 const boxes = () => [...document.querySelectorAll("[data-select]")];
 let typing;
 
+const queryOf = (form) => String(new URLSearchParams([...new FormData(form)].filter(([, value]) => value)));
+
 function filter(form) {
   clearTimeout(typing);
-  const query = String(new URLSearchParams([...new FormData(form)].filter(([, value]) => value)));
+  const query = queryOf(form);
   show(form.getAttribute("action") + (query && `?${query}`));
+}
+
+// The link still has the earlier filter while the list is loading.
+function filterDownload({ target }) {
+  const link = target.closest("#download"), form = document.querySelector("[data-filter]");
+  if (link && form) link.search = queryOf(form);
 }
 
 function showSelection() {
@@ -87,6 +95,7 @@ export function start() {
   document.addEventListener("input", onInput);
   document.addEventListener("click", onClick);
   document.addEventListener("click", copy);
+  document.addEventListener("click", filterDownload);
   document.addEventListener("submit", onSubmit);
   // A browser cannot point at a field that is folded away, and would refuse the form without a word.
   document.addEventListener("invalid", ({ target }) => unfold(target), true);

@@ -45,6 +45,7 @@ class Choice(BaseModel):
     accept_loss: bool = False
     emergency: str = Field(default="", max_length=255)
     key: str = Field(default="", max_length=64)
+    step: str = ""
 
 
 class Selected(Choice):
@@ -55,7 +56,6 @@ class Selected(Choice):
     everything: bool = False
     #: The packages that are ticked in a dry run.
     skip: list[str] = []
-    step: str = ""
 
 
 @router.get("/guests/{guest_id}/patch")
@@ -68,8 +68,8 @@ async def show_guest_patch(visit: AsVisit, guest_id: str, choice: Annotated[Choi
 @router.post("/guests/{guest_id}/patch")
 @directory.action("Patch a guest", "/console/guests", also="install updates snapshot")
 async def patch_guest(visit: AsVisit, guest_id: str, choice: Annotated[Choice, Form()]) -> Response:
-    """Start the patch."""
-    return await _start(visit, [await _find(visit, guest_id)], choice)
+    """Start the patch, or say what it would do with the choices of the form."""
+    return await (_show if choice.step == "preview" else _start)(visit, [await _find(visit, guest_id)], choice)
 
 
 @router.post("/patch/selected")

@@ -75,6 +75,8 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     policy["accept_outside_data"] = accepted if policy["update_images"] or policy["run_updaters"] else []
     if policy["backup_storage"] == ANY_STORAGE and policy["protect"] in {"none", "require-snapshot"}:
         policy["backup_storage"] = ""
+    if policy["mode"] == "apply" and not values["reboot"]:
+        raise ValidationFailed("reboot: choose whether the schedule reboots after its updates.", field="reboot")
     return values | {
         "select": select,
         "all": base.all or not any(select.values()),

@@ -7,12 +7,12 @@ from typing import Any
 from fastapi import Response
 from starlette.datastructures import FormData
 
-from nanny_ops.control.console import directory
+from nanny_ops.control.console import directory, freshness
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.patching import safeguards
-from nanny_ops.control.schedules import omitted
+from nanny_ops.control.schedules import omitted, own_window
 from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.schedules.pages import fields as schedule_fields
 from nanny_ops.control.schedules.pages import guest_table, node_ticks, ticks
@@ -64,7 +64,14 @@ async def change_schedule(visit: AsVisit, schedule_id: str) -> Response:
     """Show what the form means, or replace the schedule."""
     old = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
     visit.person.require(old.team_id, "operator", "patch")
-    return await _submit(visit, old, await visit.request.form())
+    sent = await visit.request.form()
+    freshness.require_current(sent, await _digest(visit, old), "schedule")
+    return await _submit(visit, old, sent)
+
+
+async def _digest(visit: Visit, old: Schedule) -> str:
+    own = await _own_window(visit, old)
+    return freshness.digest(freshness.editable(old, ScheduleRequest), freshness.editable(own, WindowRequest))
 
 
 async def read_request(visit: Visit, old: Schedule | None, sent: FormData) -> dict[str, Any]:
@@ -80,7 +87,7 @@ async def read_request(visit: Visit, old: Schedule | None, sent: FormData) -> di
         "careful": False,
         "reset": [SAFEGUARDS] if "careful" in sent else [],
     }
-    return request | _when(sent, await _own_window(visit, old))
+    return request | _when(sent, old, await _own_window(visit, old))
 
 
 def _changed(new: dict[str, Any], old: dict[str, Any]) -> dict[str, Any]:
@@ -158,8 +165,14 @@ async def _own_window(visit: Visit, old: Schedule | None) -> WindowRequest:
     return await window_api.get_window(old.window_id, visit.person, visit.control)
 
 
-def _when(sent: FormData, own: WindowRequest) -> dict[str, Any]:
-    if window := window_fields.text(sent, "window"):
+def _when(sent: FormData, old: Schedule | None, own: WindowRequest) -> dict[str, Any]:
+    window = window_fields.text(sent, "window")
+    # The form of a schedule with a shared window has no day ticked, so a day or a rule is a new time.
+    if old and not old.time and ("days" in sent or window_fields.text(sent, "rule")):
+        if window not in ("", old.window_id):
+            raise ValidationFailed("window: choose either another window or a time of its own.", field="window")
+        window = ""
+    if window:
         typed = window_fields.read_blackouts(sent, own.blackouts)
         if typed not in (asdict(own.blackouts), asdict(Blackouts())):
             raise ValidationFailed("window: a shared window has its own blackouts; add them there.", field="window")
@@ -187,13 +200,16 @@ def _in_terms_of_form(error: ValidationFailed, sent: FormData) -> ValidationFail
 async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: Schedule | None = None) -> Response:
     teams, base = [old.team_id] if old else visit.person.teams_as("operator"), _base(visit, old, FormData())
     windows, _ = await visit.control.database.read(lambda tx: window_store.page(tx, teams, MAX_WINDOWS, 0))
-    choices = {window.id: window.name for window in windows} | ({old.window_id: old.window} if old else {})
+    # The time of a schedule cannot be edited while another schedule uses its window.
+    choices = {window.id: window.name for window in windows if not own_window.is_own(window.definition)}
+    choices |= {old.window_id: old.window} if old else {}
     if old and old.time:
         del choices[old.window_id]
-    targets = await _targets(visit, old, sent)
+    targets, own = await _targets(visit, old, sent), await _own_window(visit, old)
     return visit.render(
         "schedule_form.html",
         old=old,
+        digest=await _digest(visit, old) if old else "",
         base=base,
         lacking=omitted.lacking(old) if old else [],
         targets=targets,
@@ -201,7 +217,7 @@ async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: S
         has_rule=ticks.has_rule(preview or base),
         rules=schedule_fields.rules(base),
         rows=schedule_fields.shown(base, sent),
-        time=window_fields.shown(await _own_window(visit, old), sent),
+        time=window_fields.shown(replace(own, cron="") if old and not old.time else own, sent),
         windows=choices,
         preview=preview,
         table=await guest_table.rows(visit, preview) if preview else [],

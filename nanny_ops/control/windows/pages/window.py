@@ -6,7 +6,7 @@ from typing import Any
 from fastapi import Response
 from starlette.datastructures import FormData
 
-from nanny_ops.control.console import directory
+from nanny_ops.control.console import directory, freshness
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
@@ -69,6 +69,7 @@ async def change_window(visit: AsVisit, window_id: str) -> Response:
     """Show when a changed window opens, or store it."""
     sent, old = await visit.request.form(), await window_api.get_window(window_id, visit.person, visit.control)
     visit.person.require(old.team_id, "operator", "patch")
+    freshness.require_current(sent, _digest(old), "window")
     body = await _with_guests(visit, read_definition(old, sent), sent)
     if sent.get("step") != "save":
         return await _preview(visit, old, body, sent)
@@ -83,6 +84,10 @@ async def delete_window(visit: AsVisit, window_id: str) -> Response:
     window = await window_api.get_window(window_id, visit.person, visit.control)
     await window_api.delete_window(window.id, visit.person, visit.control)
     return visit.redirect("/console/windows", f"Window {window.name} deleted.")
+
+
+def _digest(window: Window) -> str:
+    return freshness.digest(freshness.editable(window, WindowRequest))
 
 
 def _base(old: Window | None) -> WindowRequest:
@@ -133,6 +138,7 @@ async def _render(
     previewed: WindowRequest | None = None,
 ) -> Response:
     values: dict[str, Any] = {"window": window, "previewed": previewed, "users": [], "named": []}
+    values["digest"] = _digest(window) if window else ""
     if window is not None:
         coming = coming or await window_api.preview_window(window.id, visit.person, visit.control, OCCURRENCES)
         values["users"] = await visit.control.database.read(

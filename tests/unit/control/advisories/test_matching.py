@@ -246,6 +246,7 @@ def test_the_most_urgent_come_first_and_exploited_ones_also_without_a_fix(site: 
     site.load("epss", feeds.epss({B: 0.5, E: 0.9}))
     assert [row.cve for row in site.listed()] == list(site.states("g100", everything=False)) == [A, B, C, D]
     assert ([row.cve for row in site.listed(exploited=True)], site.listed(package="zip")) == ([A], [])
+    assert [row.cve for row in site.listed(package="cve-2099")] == [A, B, C, D]
     assert (site.of("g100")[0].open, site.of("g100")[0].exploited) == (4, 1)
 
 

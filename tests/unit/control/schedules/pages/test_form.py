@@ -3,9 +3,10 @@
 import re
 from typing import Any
 
+import pytest
 from fastapi.testclient import TestClient
 
-from tests.support.form_fields import fields_of
+from tests.support.form_fields import fields_of, press
 from tests.support.operator_client import sign_in_as, submit
 
 PAGE = "/console/new-schedule"
@@ -141,6 +142,62 @@ def test_a_box_adds_the_careful_defaults(console: TestClient, fleet: TestClient)
 def test_a_scan_that_begins_to_install_gets_the_safeguards(console: TestClient, fleet: TestClient) -> None:
     body = {"name": "old", "time": "sat 02:00", "policy": {"mode": "dry-run", "protect": "none", "probes": []}}
     page = f"/console/schedules/{fleet.post('/api/schedules', json=body).json()['id']}"
-    send(console, f"{page}/edit", step="save", mode="apply")
+    send(console, f"{page}/edit", step="save", mode="apply", reboot="never")
     policy = definition(fleet, "old")["policy"]
     assert (policy["mode"], policy["protect"], len(policy["probes"])) == ("apply", "prefer-snapshot", 1)
+
+
+def test_an_outdated_form_overwrites_nothing(console: TestClient, fleet: TestClient) -> None:
+    fleet.post("/api/schedules", json={"name": "weekly", "time": "sat 02:00", "policy": {"protect": "none"}})
+    page = console.get("/console/schedules/weekly/edit").text
+    fleet.post("/api/schedules/weekly/skip")  # changes nothing that the form shows
+    press(console, page, "Preview")
+    fleet.put(
+        "/api/schedules/weekly", json={"name": "weekly", "policy": {"protect": "require-snapshot"}}
+    ).raise_for_status()
+    for _ in range(2):  # also from the page of the refusal
+        with pytest.raises(AssertionError, match="the schedule was changed after you opened this form") as refused:
+            press(console, page, "Save schedule", reboot="never")
+        page = str(refused.value)
+    assert (definition(fleet, "weekly")["policy"]["protect"], definition(fleet, "weekly")["reboot"]) == (
+        "require-snapshot",
+        "if-required",
+    )
+
+
+def test_a_time_replaces_the_shared_window(console: TestClient, fleet: TestClient) -> None:
+    fleet.post("/api/windows", json={"name": "shared", "cron": "sun 05:00", "duration_seconds": 3600})
+    fleet.post("/api/schedules", json={"name": "other", "time": "mon 02:00", "select": {"vmids": [9999]}})
+    fleet.post("/api/schedules", json={"name": "weekly", "window": "shared", "all": True})
+    page = console.get("/console/schedules/weekly/edit").text
+    assert ">other</option>" not in page
+    assert "Nothing has changed" in press(console, page, "Save schedule").text
+    press(console, page, "Save schedule", rule="fri 03:00")
+    assert definition(fleet, "weekly")["time"] == "fri 03:00"
+
+
+def test_a_schedule_that_begins_to_install_needs_a_reboot_rule(console: TestClient, fleet: TestClient) -> None:
+    fleet.post("/api/schedules", json={"name": "weekly", "time": "sat 02:00", "policy": {"mode": "dry-run"}})
+    page = console.get("/console/schedules/weekly/edit").text
+    with pytest.raises(AssertionError, match="choose whether the schedule reboots"):
+        press(console, page, "Save schedule", mode="apply")
+    press(console, page, "Save schedule", mode="apply", reboot="if-required")
+    assert definition(fleet, "weekly")["reboot"] == "if-required"
+
+
+def test_a_skip_outlasts_a_pause(fleet: TestClient) -> None:
+    fleet.post("/api/schedules", json={"name": "weekly", "time": "sat 02:00"})
+    skipped = fleet.post("/api/schedules/weekly/skip").json()
+    fleet.post("/api/schedules/weekly/pause", json={}).raise_for_status()
+    resumed = fleet.post("/api/schedules/weekly/resume").json()
+    assert (resumed["skip_at"], resumed["next"]) == (skipped["skip_at"], skipped["next"])
+    assert fleet.post("/api/schedules/weekly/resume").json()["next"]["start"] == skipped["skip_at"]
+
+
+def test_a_deletion_is_undone_on_the_page(console: TestClient, fleet: TestClient) -> None:
+    fleet.post("/api/schedules", json={"name": "weekly", "time": "sat 02:00"})
+    before = definition(fleet, "weekly")
+    deleted = press(console, console.get("/console/schedules/weekly").text, "Delete")
+    assert fleet.get("/api/schedules").json()["total"] == 0
+    assert "The schedule weekly is restored." in press(console, deleted.text, "Undo").text
+    assert definition(fleet, "weekly")["policy"] == before["policy"]
