@@ -11,8 +11,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.patching import hold
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import offered_store, package_store, patch_store
+from nanny_ops.control.patching.package_pattern import first_match, matching
+from nanny_ops.control.patching.store import hold_store, offered_store, package_store, patch_store
 from nanny_ops.control.patching.store.package_store import PackageFilter, PackageOnTarget
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic.judge import MAX_NAMES
@@ -22,6 +22,8 @@ from nanny_ops.protocol.verdict import TargetVerdict
 
 #: As in ``RemainingPackage.why``: held or pinned in the package manager, excluded in the order, or a hold of nanny-ops.
 CHOSEN = (*BY_PACKAGE_MANAGER, "excluded", "exception")
+#: A database limits the parameters of a query. Further packages count as held after their next check.
+MAX_NEWLY_HELD = 10_000
 
 
 def waiting_in(tx: Tx, order_id: str, holds: Collection[str]) -> set[str]:
@@ -31,14 +33,19 @@ def waiting_in(tx: Tx, order_id: str, holds: Collection[str]) -> set[str]:
 
 
 def _is_chosen(name: str, why: str, holds: Collection[str]) -> bool:
-    if why == "exception":  # the hold may have ended since the last check, or be that of a suspect
+    if why in {"exception", ""}:  # a hold may have begun or ended since the last check, or be that of a suspect
         return first_match(name, holds) is not None
     return why in CHOSEN
 
 
-def _candidates(tx: Tx, team_id: str, guest_ids: Collection[str] | None, excluded: set[str]) -> list[PackageOnTarget]:
+def _candidates(
+    tx: Tx, team_id: str, guest_ids: Collection[str] | None, excluded: set[str], now: datetime
+) -> list[PackageOnTarget]:
     """Return the pending packages that may be held by choice; of an excluded guest these are its security fixes."""
     rows = _packages(tx, team_id, PackageFilter(pending=True, left_because=(*CHOSEN, KEPT_BACK)), guest_ids)
+    if patterns := {one.package for one in hold_store.active(tx, team_id, now)}:
+        names = matching(package_store.names(tx, team_id), patterns)[:MAX_NEWLY_HELD]
+        rows += _packages(tx, team_id, PackageFilter(pending=True, left_because=("",), names=names), guest_ids)
     if excluded:
         fixes = _packages(tx, team_id, PackageFilter(pending=True, security=True), excluded)
         rows = [row for row in rows if row.guest_id not in excluded]
@@ -113,7 +120,7 @@ class ChosenHolds:
             ids, alone = None, left_alone.excluded(tx, [team_id], now)
         else:
             ids, alone = {one.id for one in only}, {one.id for one in only if left_alone.exclusion_of(one, now)}
-        rows = _candidates(tx, team_id, ids, {*excluded, *alone})
+        rows = _candidates(tx, team_id, ids, {*excluded, *alone}, now)
         if not rows:
             return
         active = hold.patterns_by_target(tx, team_id, {(row.agent_id, row.target) for row in rows}, now)

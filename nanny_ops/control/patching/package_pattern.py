@@ -1,9 +1,9 @@
 """Which packages an exclusion or a hold names; the patch scripts match in the same way."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from difflib import get_close_matches
-from fnmatch import fnmatchcase
+from fnmatch import fnmatchcase, translate
 
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import ValidationFailed
@@ -38,8 +38,21 @@ def first_match(name: str, patterns: Collection[str]) -> str | None:
     """Return the name itself if it is among the patterns, else the first that matches it, in any architecture."""
     if name in patterns:
         return name
-    bare = name.rpartition(":")[0] if is_image(name) else bare_name(name)  # and an image with any tag
+    bare = _stem(name)
     return next((pattern for pattern in patterns if fnmatchcase(name, pattern) or fnmatchcase(bare, pattern)), None)
+
+
+def matching(names: Iterable[str], patterns: Collection[str]) -> list[str]:
+    """Return the names for which :func:`first_match` finds a pattern, with one comparison for all patterns."""
+    if not patterns:
+        return []
+    matches = re.compile("|".join(map(translate, sorted(patterns)))).match
+    return [name for name in names if name in patterns or matches(name) or matches(_stem(name))]
+
+
+def _stem(name: str) -> str:
+    """Return a package without its architecture, and an image without its tag."""
+    return name.rpartition(":")[0] if is_image(name) else bare_name(name)
 
 
 def is_known(pattern: str, known: Collection[str]) -> bool:

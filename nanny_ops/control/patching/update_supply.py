@@ -9,7 +9,7 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching import chosen_holds
 from nanny_ops.control.patching.failure import skips
 from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
-from nanny_ops.control.patching.store import hold_store, package_store
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.patch_facts import why_skipped
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
@@ -17,7 +17,8 @@ from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
 
 def holds_mark(tx: Tx, team_id: str, now: datetime) -> object:
     """Return a value that changes with the holds of a team."""
-    return [row.id for row in hold_store.active(tx, team_id, now)]
+    team = skips.Team(tx, team_id)
+    return [row.id for row in team.rows(now)], sorted(team.suspects.versions)
 
 
 def offered(tx: Tx, kept: PatchStatus) -> Collection[str]:
@@ -32,8 +33,10 @@ def held(tx: Tx, kept: PatchStatus, names: Collection[str], now: datetime) -> di
     for name, row in pending.items():
         if row.left_because in {"held", "pinned"}:
             found[name] = f"{why_skipped(row.left_because)}."
-    holds = skips.of(tx, kept.team_id, TargetId(kept.scope, kept.target)).holds(now)
-    reasons = {one.name: one.reason for one in holds}
+    skipped = skips.of(tx, kept.team_id, TargetId(kept.scope, kept.target))
+    for name, version in skipped.among((row.name, row.candidate) for row in pending.values()):
+        found[ARCHITECTURE.sub("", name)] = f"version {version} has failed, or was undone; see 'nanny-ops hold list'."
+    reasons = {one.name: one.reason for one in skipped.holds(now)}
     found |= {name: reasons[pattern] for name in names if (pattern := first_match(name, reasons))}
     for order_id in {row.operation_id for row in pending.values() if row.left_because == KEPT_BACK}:
         for name in sorted(chosen_holds.waiting_in(tx, order_id, reasons)):

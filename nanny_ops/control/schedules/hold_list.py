@@ -1,6 +1,7 @@
 """What is held back: the holds of users and the team's suspects, as one list."""
 
 import shlex
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -18,9 +19,10 @@ from nanny_ops.control.patching import hold_admin, hold_pins, unpin
 from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, skips, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
-from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.package_pattern import first_match, matching
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import held_text
@@ -141,6 +143,25 @@ def by_target(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[P
     return {key: held for team_id in teams for key, (_, held) in _by_target(tx, team_id, now).items()}
 
 
+def holding(tx: Tx, teams: Collection[str], names: Collection[str], now: datetime) -> dict[str, set[str]]:
+    """Return for some packages the ids of the guests, and of the hosts' agents, on which their update is held."""
+    holds, found = by_target(tx, teams, now), defaultdict[str, set[str]](set)
+    wanted = matching(names, {one.package for some in holds.values() for one in some})
+    for row in package_store.list_targets(tx, teams, PackageFilter(pending=True, names=wanted)) if wanted else ():
+        key = row.guest_id or row.agent_id
+        if first_match(
+            row.name, [one.package for one in holds.get(key, ()) if one.version in {"", None, row.candidate}]
+        ):
+            found[row.name].add(key)
+    return dict(found)
+
+
+def others_on(tx: Tx, ended: PackageException, now: datetime) -> list[PackageException]:
+    """Return the holds of users that still match the package of an ended hold."""
+    rows = hold_store.active(tx, ended.team_id, now)
+    return [of_user(tx, row, now) for row in rows if first_match(ended.package, [row.package])]
+
+
 def of_target(tx: Tx, team_id: str, key: str, rows: Sequence[HeldPackage], now: datetime) -> list[PackageException]:
     """Return the suspects that are held back on a guest or host, followed by these holds of users."""
     suspects = [item for item in held_suspects.of_teams(tx, [team_id]) if key in map(_key, item.targets.values())]
@@ -154,7 +175,7 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
         if not (targets := _by_target(tx, team_id, now, only_pending_suspects=True)):
             continue
         patterns = {item.package for _, held in targets.values() for item in held}
-        names = [name for name in package_store.names(tx, team_id) if first_match(name, patterns)]
+        names = matching(package_store.names(tx, team_id), patterns)
         pending = package_store.pending_named(tx, team_id, names)
         for key, (target, held) in targets.items():
             waiting = [row.name for row in pending.get(target.place, ())]

@@ -12,6 +12,7 @@ from nanny_ops.control.http.page import Paging
 from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.api import hold as hold_api
 from nanny_ops.control.schedules import hold_list
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.package_exception import PROPOSED_DAYS, PackageException
 
@@ -85,6 +86,10 @@ async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
         lambda tx: hold_list.release(tx, visit.person, exception_id, now, with_siblings=True)
     )
     shown = ended if isinstance(ended, PackageException) else await hold_api.after_change(control, ended, now)
+    rest = await control.database.read(lambda tx: hold_list.others_on(tx, shown, now))
+    if rest:
+        holders = join_names(f"the hold of {one.label} for {one.applies_to}" for one in rest)
+        return visit.back(f"This hold has ended, but {shown.package} is still held by {holders}.")
     return visit.back(_notice(shown, "released"))
 
 

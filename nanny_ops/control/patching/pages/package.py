@@ -13,6 +13,7 @@ from nanny_ops.control.fleet.pages.guest import all_guests
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import ValidationFailed
 
 router = make_router()
@@ -28,7 +29,13 @@ async def list_updates(visit: AsVisit, paging: Paging, q: Name = "", security: b
     listed = paging.of(found[paging.offset :][: paging.limit], len(found))
     unknown = sum(entry.updates == "unknown" for entry in await all_guests(visit))
     hosts = await shared_read.read(visit, "unknown hosts", lambda tx: _count_unknown_hosts(tx, visit))
-    return visit.render("package_list.html", listed=listed, q=q, security=security, unknown=unknown, hosts=hosts)
+    values = {"q": q, "security": security, "unknown": unknown, "hosts": hosts}
+    held = await _holding(visit, [row.name for row in listed.items])
+    return visit.render("package_list.html", listed=listed, held=held, **values)
+
+
+async def _holding(visit: Visit, names: list[str]) -> dict[str, set[str]]:
+    return await visit.control.database.read(lambda tx: hold_list.holding(tx, visit.person.teams, names, visit.now))
 
 
 def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
@@ -48,7 +55,8 @@ async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
     found = await visit.control.database.read(
         lambda tx: package.find(tx, visit.person, wanted, None, paging.limit, paging.offset, visit.now)
     )
-    return visit.render("package.html", name=name, listed=paging.of(found.items, found.total))
+    held = (await _holding(visit, [name])).get(name, ())
+    return visit.render("package.html", name=name, held=held, listed=paging.of(found.items, found.total))
 
 
 @router.get("/updates/installed")

@@ -165,6 +165,8 @@ class PackageFilter:
     left_because: Collection[str] | None = None
     #: Any of these targets, in whichever cluster.
     targets: Collection[str] | None = None
+    #: Any of these packages.
+    names: Collection[str] | None = None
 
 
 def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[PackageOnTarget]:
@@ -177,10 +179,9 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
     for column in ("name", "target", "agent_id", "security"):
         if (value := getattr(wanted, column)) is not None:
             chosen &= packages.c[column] == value
-    if wanted.left_because is not None:
-        chosen &= packages.c.left_because.in_(wanted.left_because)
-    if wanted.targets is not None:
-        chosen &= packages.c.target.in_(wanted.targets)
+    for column, values in (("left_because", wanted.left_because), ("target", wanted.targets), ("name", wanted.names)):
+        if values is not None:
+            chosen &= packages.c[column].in_(values)
     if wanted.pending is not None:
         chosen &= _IS_PENDING if wanted.pending else ~_IS_PENDING
     query = _on_machines(

@@ -10,10 +10,12 @@ from fastapi.testclient import TestClient
 from nanny_ops.cli.operator.fleet import status
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.guest_state import seen
 from nanny_ops.control.orders import order_service
+from nanny_ops.control.patching import update_supply
 from nanny_ops.protocol.reboot import RebootRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support import careful
@@ -99,6 +101,21 @@ def test_an_admins_rollback_shows_the_discarded_period(sim: PackagedFleet, fleet
     assert period in fleet.get(f"/api/orders/{item['url'].rpartition('/')[2]}").json()["reason"]
     sim.run(8 * 86400)
     assert not overview_of(sim).states
+
+
+def test_the_cves_count_a_version_as_held_after_its_failure(sim: PackagedFleet) -> None:
+    def held() -> list[str]:
+        def read(tx: Tx) -> list[str]:
+            kept = patch_status_store.find(tx, "c", f"lxc:{sim.machines['shop'].vmid}")
+            return sorted(update_supply.held(tx, kept, ["cart", "libssl"], sim.now))
+
+        return sim.database.read_now(read)
+
+    sim.check()
+    assert held() == []
+    sim.order("shop")
+    sim.check()
+    assert "cart" in held()
 
 
 def test_a_reboot_ends_the_need_for_it(sim: PackagedFleet, fleet: TestClient) -> None:

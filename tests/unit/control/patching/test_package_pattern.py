@@ -1,9 +1,14 @@
 """Names and patterns of packages."""
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
+from nanny_ops.control.patching import package_pattern
 from nanny_ops.control.patching.package_pattern import check, first_match
 from nanny_ops.errors import ValidationFailed
+
+_NAMES = st.sampled_from(["a", "ab", "ab:i386", "ab.x86_64", "b+", "image:a", "image:a:1", "app:a"])
 
 
 @pytest.mark.parametrize(
@@ -27,3 +32,9 @@ def test_a_pattern_matches_whole_names_in_any_architecture(name: str, patterns: 
 def test_other_syntax_is_refused_with_an_example(pattern: str) -> None:
     with pytest.raises(ValidationFailed, match=r"such as 'linux-image-\*'"):
         check("package", pattern)
+
+
+@given(st.lists(_NAMES, max_size=6), st.lists(_NAMES | st.text("ab*?", min_size=1, max_size=3), max_size=4))
+def test_all_patterns_at_once_match_as_each_one_does(names: list[str], patterns: list[str]) -> None:
+    expected = [name for name in names if package_pattern.first_match(name, patterns)]
+    assert package_pattern.matching(names, patterns) == expected

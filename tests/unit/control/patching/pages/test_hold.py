@@ -44,3 +44,12 @@ def test_the_list_adds_changes_and_releases(console: TestClient, fleet: TestClie
     assert fleet.get(path).json()["total"] == 2  # saving it unchanged does not end it
     assert "is no longer active" in submit(console, page, change, reason="d").text
     assert "released" in console.get(f"{page}?ended=true").text
+
+
+def test_the_release_of_one_of_two_holds_names_the_other(console: TestClient, fleet: TestClient) -> None:
+    ids = [
+        fleet.post("/api/package-exceptions", json={"package": name, "reason": "vendor"}).json()["id"]
+        for name in ("zlib", "zl*")
+    ]
+    assert "zlib is still held by the hold of zl*" in submit(console, PAGE, f"/console/holds/{ids[0]}/remove").text
+    assert "zl* is released" in submit(console, PAGE, f"/console/holds/{ids[1]}/remove").text

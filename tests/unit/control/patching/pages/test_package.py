@@ -27,6 +27,17 @@ def test_packages_are_counted_with_security_updates_first(console: TestClient, f
     assert rows(stranger, "/console/updates") == rows(stranger, "/console/updates/package?name=zlib") == []
 
 
+def test_a_new_hold_shows_at_once_in_every_list(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(place_patch(fleet), "curl", "zlib")
+    held = fleet.post("/api/package-exceptions", json={"package": "cu*", "reason": "vendor"}).json()
+    assert fleet.get("/api/overview").json()["held"] == {"curl": ["web1"]}
+    assert [("held on 1" in row) for row in rows(console, "/console/updates")] == [False, True]
+    assert " held " in rows(console, "/console/updates/package?name=curl")[0]
+    fleet.delete(f"/api/package-exceptions/{held['id']}")
+    assert fleet.get("/api/overview").json()["held"] == {}
+    assert "held" not in " ".join(rows(console, "/console/updates"))
+
+
 def test_storage_of_a_revoked_agent_is_unknown(console: TestClient, fleet: TestClient, now: datetime) -> None:
     Reporter(fleet).report(now + timedelta(seconds=1), 1)
     assert rows(console, "/console/storage") == ["local pve1 available 95 % 5 B 100 B"]
