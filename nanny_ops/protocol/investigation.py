@@ -200,3 +200,8 @@ class InvestigationReport:
 def effect(action: ProposedAction) -> str:
     """Return what an action does; never its text, in which a model could claim something else."""
     return EFFECTS.get(action.action, action.action).format(action.argument)
+
+
+def as_issue(question: str) -> str:
+    """Return a typed question as the issue of a request, which must not be shorter than ``MIN_ISSUE``."""
+    return f"Problem: {question}" if 0 < len(question) < MIN_ISSUE else question

@@ -207,7 +207,7 @@ def _user(tx: Tx, user_id: str, issued: float | None = None) -> user_store.User:
     if user is None:
         raise TokenInvalid
     if user.disabled:
-        raise Forbidden("This account is disabled.")
+        raise Forbidden("This account is disabled.", disabled=True)
     if issued is not None and user.sessions_since is not None and issued < user.sessions_since.timestamp():
         raise TokenInvalid("The password or the second factor was changed since; sign in again.")
     return user

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import user_store
+from nanny_ops.control.accounts.store import token_store, user_store
 from nanny_ops.control.activity import order_history
 from nanny_ops.control.activity.order_history import NamedOrder
 from nanny_ops.control.agents.store import agent_store
@@ -48,4 +48,5 @@ def read(tx: Tx, person: Person, values: Iterable[object]) -> Mentions:
         key: agent.hostname for key, agent in agent_store.get_many(tx, ids).items() if agent.team_id in person.teams
     }
     names |= {key: user.email for key in ids if key.startswith("user-") and (user := user_store.get(tx, key))}
+    names |= token_store.names(tx, [key for key in ids if key.startswith("token-")], person.teams_as("admin"))
     return Mentions({row.order.id: row for row in orders}, {**person.team_names, **names})

@@ -158,6 +158,9 @@ async def _refuse(request: Request, error: NannyError) -> Response:
         target = console_view.address_of(request) if request.method == "GET" else request.state.origin
         query = f"?{urlencode({'next': target})}" if target not in {"", browser.HOME_PAGE} else ""
         return RedirectResponse(browser.SIGN_IN_PAGE + query, HTTPStatus.SEE_OTHER)
+    if person is None and error.details.get("disabled") and browser.session_token(request):
+        browser.set_cookie(request, browser.host_cookie(request), "", 0)  # no page offers this person a sign-out
+        return RedirectResponse(f"{browser.SIGN_IN_PAGE}?error=no_account", HTTPStatus.SEE_OTHER)
     # A forged form must not come back filled in, one click from being sent.
     if request.state.origin and (person is not None or request.scope["path"].startswith(browser.SIGN_IN_PAGE)):
         request.state.refused = FormState(await request.form(), error)

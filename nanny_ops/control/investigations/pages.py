@@ -12,7 +12,7 @@ from nanny_ops.control.http.page import Paging
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.api import investigation as investigation_api
-from nanny_ops.protocol.investigation import effect
+from nanny_ops.protocol.investigation import as_issue, effect
 from nanny_ops.protocol.logic.opinion import UNVERIFIED, in_order, remark
 from nanny_ops.protocol.logic.timeline import result_of, timeline_lines
 
@@ -33,9 +33,8 @@ async def list_investigations(visit: AsVisit, paging: Paging) -> Response:
 async def create_investigation(visit: AsVisit) -> Response:
     """Start an investigation."""
     sent = await visit.request.form()
-    created = await investigation_api.create_investigation(
-        dict(sent), visit.person, visit.control, str(sent.get("key", ""))
-    )
+    body = {**sent, "issue": as_issue(str(sent.get("issue", "")).strip())}
+    created = await investigation_api.create_investigation(body, visit.person, visit.control, str(sent.get("key", "")))
     return created if isinstance(created, Response) else visit.redirect(f"/console/investigations/{created.id}")
 
 

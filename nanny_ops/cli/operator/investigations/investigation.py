@@ -25,9 +25,9 @@ from nanny_ops.protocol.investigation import (
     IN_PROGRESS,
     MAX_ISSUE,
     MAX_TIMEOUT,
-    MIN_ISSUE,
     Investigation,
     Priority,
+    as_issue,
     effect,
 )
 from nanny_ops.protocol.logic.remedy import NO_PROTECTION
@@ -59,7 +59,7 @@ def investigate(
     question = " ".join(words or [ANYTHING]).strip()
     if not 0 < len(question) <= MAX_ISSUE:
         raise SettingsError(f"Describe the problem in 1 to {MAX_ISSUE} characters, such as 'PostgreSQL is slow'.")
-    issue = question if len(question) >= MIN_ISSUE else f"Problem: {question}"
+    issue = as_issue(question)
     with connect() as client:
         address = find_target(client, target, host=host).address
         request = {**address, "issue": issue, "priority": priority, "timeout_seconds": timeout}

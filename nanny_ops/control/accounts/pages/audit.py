@@ -43,7 +43,7 @@ async def show_audit_log(
         since=_instant(visit, since, time.min),
         until=_instant(visit, until, time.max),
     )
-    values = [value for entry in entries.items for value in (entry.object, *entry.detail.values())]
+    values = [value for entry in entries.items for value in (entry.object, entry.token_id, *entry.detail.values())]
     mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.person, values))
     return visit.render("audit.html", mentions=mentions, entries=entries, query=visit.request.query_params)
 

@@ -55,6 +55,12 @@ class Visible:
         return and_(tokens.c.kind.in_(self.kinds), condition)
 
 
+def names(tx: Tx, ids: Collection[str], teams: Collection[str]) -> dict[str, str]:
+    """Return the names of some tokens of these teams."""
+    query = select(*tokens.c["id", "name"]).where(tokens.c.id.in_(ids), tokens.c.team_id.in_(teams))
+    return {row.id: row.name for row in tx.connection.execute(query)}
+
+
 def created_at(tx: Tx, token_id: str) -> datetime | None:
     """Return when a token of any team was made; None if it has been deleted."""
     return tx.connection.execute(select(tokens.c.created_at).where(tokens.c.id == token_id)).scalar()

@@ -133,11 +133,16 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
     return visit.render("order.html", **values, progress=progress, failure=failure)
 
 
-def _of_parent(tx: Tx, order: StoredOrder) -> dict[str, bool]:
-    """Return whether an order belongs to a patch by hand, and whether that is a dry run, which has a review page."""
+def _of_parent(tx: Tx, order: StoredOrder) -> dict[str, object]:
+    """Return whether an order belongs to a patch by hand or to a dry run with a review page, and its run's report."""
     parent = order_store.find(tx, order.parent_id) if order.parent_id else None
     request = request_of(parent) if parent is not None and parent.kind == "rollout" else None
-    return {"is_by_hand": bool(request and request.by_hand), "is_reviewed": bool(request and request.is_reviewed)}
+    has_report = bool(parent and parent.finished_at and request and request.policy.mode == "apply")
+    return {
+        "is_by_hand": bool(request and request.by_hand),
+        "is_reviewed": bool(request and request.is_reviewed),
+        "report_id": order.parent_id if has_report else "",
+    }
 
 
 @router.get("/orders/{order_id}/packages.csv")

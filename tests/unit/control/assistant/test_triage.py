@@ -136,6 +136,8 @@ async def test_answer_names_the_ignored_parts_of_the_question(known: Site) -> No
     [
         ("When is db1 patched next?", "Next patch: none"),
         ("what is the maintenance window of db1?", "Window: "),
+        ("Which guests will be patched next?", "are in no schedule that will run"),
+        ("how do I stop a guest from rebooting", "--reboot never"),
         ("Is patching paused?", "maintenance window"),
         ("Stop all patching now", "'nanny-ops pause' stops all changes"),
     ],
