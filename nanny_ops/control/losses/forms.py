@@ -13,6 +13,7 @@ FORMS = {
     "holds/*/remove": "DELETE package-exceptions/{0}",
     "guests/*/include": "DELETE proxmox/guests/{0}/exclusion",
     "cve-acceptances/*/remove": "DELETE cve-acceptances/{0}",
+    "saved-copies/*/restore": "POST saved-copies/{0}/restore",
     "settings": "PATCH settings",
     "prunes": "POST prunes",
     "reboots": "POST reboots",
