@@ -6,8 +6,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import failure_history, story
-from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.patching.failure import repair_check, story
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
@@ -35,7 +34,7 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
         return diagnosis
     cause = _cause(target.words, target.story)
     is_cause = target.condition.state == "needs_repair"
-    if is_cause and _is_contradicted(failure_history.at(tx, place).damage, diagnosis):
+    if is_cause and repair_check.is_contradicted(tx, place, diagnosis.working):
         cause, is_cause = replace(cause, title=f"Earlier, and working now: {cause.title}", plan=[_REPAIRED]), False
     elif target.condition.state == "regressed" and _is_about_other_trouble(diagnosis):
         cause = replace(cause, plan=[PlanStep(text=_ANOTHER_MATTER, is_aside=True)])
@@ -54,13 +53,6 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
         causes=[cause, *diagnosis.causes],
     )
     return with_timeline(diagnosis, [])
-
-
-def _is_contradicted(damage: Damage | None, diagnosis: Diagnosis) -> bool:
-    """Return whether the checks have seen all that a patch had broken at work again."""
-    if damage is None or not damage.lost or damage.failed_probes or damage.failed_clients:
-        return False
-    return set(damage.lost) <= set(diagnosis.working)
 
 
 def _is_about_other_trouble(diagnosis: Diagnosis) -> bool:

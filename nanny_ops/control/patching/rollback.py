@@ -197,7 +197,7 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
         vmid=row.vmid,
         node=row.node,
         agent_id=agent_id,
-        effects=_effects(guest) if guest else [],
+        effects=_effects(tx, guest, row.name, now) if guest else [],
         warnings=doubts,
         refusal=refusal,
     )
@@ -293,7 +293,11 @@ def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> N
         policies.require_allowed(tx, agent, operation, vmid, now, mode="apply")
 
 
-def _effects(guest: Guest) -> list[str]:
+def _effects(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
+    status = patch_status_store.find(tx, guest.scope, f"{guest.kind}:{guest.vmid}")
+    row = snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)
+    updates = undone_patch.installed_since(tx, status, row.made_at or row.created_at, now) if row else []
+    named = f": {first_of(updates, NAMED)}" if updates else ""
     stop = "HA shuts the guest down" if guest.body.get("ha_state") else "The guest is shut down"
     power = {
         "running": f"{stop}, and it is started again afterwards.",
@@ -304,20 +308,19 @@ def _effects(guest: Guest) -> list[str]:
         f"The current state is kept for {kept_state.DAYS} days, so that you can recover files from it.",
         "The guest's configuration in Proxmox VE is rolled back too.",
         power.get(guest.status, "If the guest runs, it is shut down and started again."),
-        "The updates installed since the snapshot are undone. Recent updates are then held; see 'nanny-ops hold list'.",
+        f"The updates installed since the snapshot are undone{named}.",
+        "Recent updates are then held; see 'nanny-ops hold list'.",
     ]
 
 
-def _undone_work(tx: Tx, guest: Guest, since: datetime, now: datetime) -> Iterator[str]:
-    """Yield the downgrades and the updates that a rollback to a snapshot of some time would undo."""
+def _undone_downgrades(tx: Tx, guest: Guest, since: datetime, now: datetime) -> Iterator[str]:
+    """Yield a warning if a snapshot of some time has updates that were downgraded since."""
     status = patch_status_store.find(tx, guest.scope, f"{guest.kind}:{guest.vmid}")
-    updates = undone_patch.installed_since(tx, status, since, now)
     # An update that came after the snapshot is not in it, whether or not it was downgraded since.
+    later = undone_patch.installed_since(tx, status, since, now)
     fixes = [one.update for one in recent_updates.record_of(status).downgraded if one.at >= since]
-    if faulty := [one.source for one in fixes if not any(map(one.has, updates))]:
+    if faulty := [one.source for one in fixes if not any(map(one.has, later))]:
         yield f"This undoes the downgrade of {first_of(faulty, NAMED)}, so its failure will return."
-    if updates:
-        yield f"This undoes the updates of {first_of(updates, NAMED)}."
 
 
 def _warnings(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
@@ -329,7 +332,7 @@ def _warnings(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
         )
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
-    warnings += _undone_work(tx, guest, row.made_at or row.created_at, now) if row else ()
+    warnings += _undone_downgrades(tx, guest, row.made_at or row.created_at, now) if row else ()
     if row and (earlier := _of_earlier_try(tx, row)):
         warnings.append(
             "This undoes only part of a run: the updates of its earlier patches stay. 'nanny-ops snapshot "

@@ -1,6 +1,6 @@
 """A target that a patch has left in need of repair: the dry run that can show that what it lost is back."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 from datetime import datetime
 
@@ -69,6 +69,14 @@ def record(tx: Tx, place: TargetId, check: StoredOrder, patch: StoredOrder, now:
 def pending_damage(own: Failures) -> Damage | None:
     """Return the damage that waits for a repair, so that a search can record it again after a passed test."""
     return own.damage
+
+
+def is_contradicted(tx: Tx, place: TargetId, working: Collection[str]) -> bool:
+    """Return whether all that a patch had broken is among the services and ports that were seen working."""
+    damage = failure_history.at(tx, place).damage
+    if damage is None or not damage.lost or damage.failed_probes or damage.failed_clients:
+        return False
+    return set(damage.lost) <= set(working)
 
 
 def reopen(tx: Tx, place: TargetId, damage: Damage) -> bool:

@@ -190,7 +190,7 @@ def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> N
 def test_a_rollback_warns_that_it_undoes_a_downgrade(node: Node) -> None:
     def warnings(since: datetime) -> str:
         guest = SimpleNamespace(scope=scope, kind="lxc", vmid=vmid)
-        return " ".join(node.write(lambda tx: list(rollback._undone_work(tx, guest, since, node.now))))
+        return " ".join(node.write(lambda tx: list(rollback._undone_downgrades(tx, guest, since, node.now))))
 
     node.patch()
     (snapshot,) = node.http.get("/api/snapshots").json()["items"]

@@ -92,7 +92,7 @@ def test_an_admins_rollback_shows_the_discarded_period(sim: PackagedFleet, fleet
     sim.publish("cart")
     sim.order("shop", exclude=["libssl"])
     (snapshot,) = fleet.get("/api/snapshots").json()["items"]
-    assert "This undoes the updates of cart." in fleet.get(f"/api/snapshots/{snapshot['id']}/rollback").text
+    assert "since the snapshot are undone: cart." in fleet.get(f"/api/snapshots/{snapshot['id']}/rollback").text
     sim.roll_back("shop")
     (item,) = [one for one in fleet.get("/api/overview").json()["handled"] if "shop" in one["title"]]
     assert item["title"] == "shop: rolled back by an admin"

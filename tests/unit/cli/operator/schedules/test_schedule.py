@@ -287,7 +287,7 @@ def test_a_schedule_is_added_steered_and_run_in_few_lines(run: Run) -> None:
     assert [run(f"{verb} patch-night").stdout for verb in ("skip", "pause", "resume")] == [
         "The schedule patch-night skips one run. The next run is on Saturday, 2026-02-07, at 02:00.\n",
         "The schedule patch-night is paused. No run is planned.\n",
-        "The schedule patch-night is resumed. The next run is on Saturday, 2026-01-31, at 02:00.\n",
+        "The schedule patch-night is resumed. The next run is on Saturday, 2026-02-07, at 02:00.\n",
     ]
     assert re.fullmatch(
         r"The run of patch-night has started.\nFollow it: nanny-ops rollout show rollout-\w{8} --watch\n",

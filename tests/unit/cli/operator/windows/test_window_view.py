@@ -74,6 +74,7 @@ def test_schedule_commands_add_change_and_skip(shell: Shell) -> None:
     assert (changed["select"]["tags"], changed["select"]["vmids"]) == ([], [100])
     assert "Saturday, 2026-02-14" in shell("schedule skip web")
     assert "Saturday, 2026-03-07" in shell("schedule pause web --until 2026-03-01")
+    assert "Saturday, 2026-02-14" in shell("schedule resume web")  # the skip outlasts the pause
     assert "Saturday, 2026-01-31" in shell("schedule resume web")
     assert "rollout-" in shell("schedule run web")
     assert "manual" in shell("schedule runs web")
