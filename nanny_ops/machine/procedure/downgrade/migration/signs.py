@@ -19,10 +19,10 @@ from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health.baseline import FOLDER
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system import atomic_file
-from nanny_ops.protocol import downgrade
+from nanny_ops.protocol import downgrade, updater
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.patch_report import SavedEvidence
+from nanny_ops.protocol.patch_report import SavedEvidence, Suspect
 
 #: A line that reports a migration. "No migrations to apply" and "migration 12 is missing" do not.
 _LOGGED = re.compile(
@@ -80,6 +80,8 @@ def record(context: JobContext, patch_id: str, stdout: bytes) -> None:
     for package, sign in printed(stdout).items():
         found |= dict.fromkeys((one.source for one in downgrade.named(updates, [package])), sign)
     for path, before in _before_patch(context).items():
+        if is_of_application(path, before, facts.suspects, updates):
+            continue
         if now is not None and (sign := changes.conversion(path, before, now.get(path, Folder()))):
             found |= dict.fromkeys(_owners(context, path, before, updates, likely), sign)
     mark(context, patch_id, found)
@@ -160,6 +162,12 @@ def namesakes(path: str, folder: Folder, updates: Sequence[RecentUpdate]) -> lis
 
 def _words(path: str, folder: Folder) -> list[str]:
     return [PurePosixPath(path).name, *(name for name in folder.programs if not _INTERPRETER.match(_stem(name)))]
+
+
+def is_of_application(path: str, folder: Folder, suspects: Sequence[Suspect], updates: Sequence[RecentUpdate]) -> bool:
+    """Return whether a folder has the name of a suspected application, whose updater is no package to downgrade."""
+    own = updater.as_package(PurePosixPath(path).name)
+    return any(one.name == own for one in suspects) and not namesakes(path, folder, updates)
 
 
 def _owners(
