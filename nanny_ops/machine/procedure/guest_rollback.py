@@ -216,7 +216,7 @@ class GuestRollback:
                 f"The {guest} would not start after the rollback, since its snapshot needs the file {missing}. Put "
                 "that file back; or stop the guest, roll it back, and remove the file from its configuration."
             )
-        if is_running and (lacking := start_needs.missing(self.root, guest, conf)):
+        if is_running and (lacking := start_needs.missing(api, guest, conf)):
             raise RollbackUnsafe(
                 f"The {guest} would not start after the rollback, since its snapshot needs {lacking}, which the node "
                 "lacks. Put that back; or stop the guest, roll it back, and correct its configuration."

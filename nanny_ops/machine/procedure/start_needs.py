@@ -24,7 +24,7 @@ _PCI_ADDRESS = re.compile(r"(?:([0-9a-f]{4,}):)?([0-9a-f]{2}:[0-9a-f]{2})(\.[0-7
 _BRIDGE = re.compile(r"(?:^|,)bridge=([\w.-]+)")
 
 
-def missing(root: Api, guest: Guest, conf: Mapping[str, Any]) -> str:
+def missing(api: Api, guest: Guest, conf: Mapping[str, Any]) -> str:
     """Return the first thing that a configuration needs and the node lacks; empty if there is none.
 
     Raises ProxmoxError if that is unknown.
@@ -34,7 +34,7 @@ def missing(root: Api, guest: Guest, conf: Mapping[str, Any]) -> str:
             return f"{plain(path)} ({setting})"
     for setting, value in sorted(conf.items()):
         bridge = _BRIDGE.search(str(value)) if re.fullmatch(r"net\d+", setting) else None
-        if bridge and not _has_bridge(root, guest, bridge[1]):
+        if bridge and not _has_bridge(api, guest, bridge[1]):
             return f"the bridge {bridge[1]} ({setting})"
     return ""
 
@@ -61,7 +61,7 @@ def _exists(path: str) -> bool:
     return result.exit_code == 0
 
 
-def _has_bridge(root: Api, guest: Guest, name: str) -> bool:
+def _has_bridge(api: Api, guest: Guest, name: str) -> bool:
     if _exists(f"/sys/class/net/{name}"):
         return True
-    return any(row.get("iface") == name for row in root.get(f"nodes/{guest.node}/network", type="any_bridge") or ())
+    return any(row.get("iface") == name for row in api.get(f"nodes/{guest.node}/network", type="any_bridge") or ())

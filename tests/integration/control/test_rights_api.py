@@ -303,6 +303,9 @@ def test_every_route_enforces_its_roles_and_scopes(site: Site, method: str, path
             is_right = status in {401, 403, 404} or (who in STRANGERS and not is_ours and status < 400)
         if not is_right or leaks(who, text, sent):
             wrong[who] = (status, leaks(who, text, sent) or " ".join(text.rpartition("<main")[2].split())[:200])
+    if path in {"/api/pause", "/console/pause"}:  # the other routes share the teams
+        for who in site.tokens:
+            send(site, who, "DELETE", "/api/pause", {})
     assert not wrong, wrong
 
 
