@@ -46,6 +46,8 @@ class NextRun:
     schedule: str
     start: str
     local_start: str
+    #: Whether the pause of all changes lasts beyond the start, so that the run takes place only after a resume.
+    is_paused: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

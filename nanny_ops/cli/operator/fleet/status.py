@@ -160,7 +160,7 @@ def _unprotected(schedules: list[str]) -> str:
 
 def _next_runs(found: FleetOverview) -> str:
     if found.next_runs:
-        return "; ".join(map(_run, found.next_runs[:3]))
+        return "; ".join(_run(one) + ", unless changes are still paused" * one.is_paused for one in found.next_runs[:3])
     if found.paused:
         return "none; 'nanny-ops schedule resume' ends a pause"
     return "none; 'nanny-ops schedule add' creates a schedule"

@@ -27,9 +27,14 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
         fleet = overview.load(tx, person, control.settings, now)
         guests = attention.GuestCounts(fleet.guests)
         runs = [
-            NextRun(schedule=schedule.name, start=schedule.next.start, local_start=schedule.next.local_start)
+            NextRun(
+                schedule=schedule.name,
+                start=schedule.next.start,
+                local_start=schedule.next.local_start,
+                is_paused=schedule_view.pause_over_next_run(tx, schedule, now) is not None,
+            )
             for schedule in fleet.schedules
-            if schedule.next and not schedule_view.pause_over_next_run(tx, schedule, now)
+            if schedule.next
         ]
         last_day = order_history.visible(person, since=now - timedelta(days=1))
         machines = fleet.history.machines.by_id

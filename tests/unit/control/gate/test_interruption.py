@@ -288,14 +288,14 @@ def test_a_pause_ends_by_itself_and_one_without_an_end_is_announced_each_week(
     assert keys(0) == keys(6) != keys(8)
 
 
-def test_a_second_pause_keeps_the_reason_and_hides_the_next_run(sim: SimulatedFleet, fleet: TestClient) -> None:
+def test_a_second_pause_keeps_the_reason_and_marks_the_next_run(sim: SimulatedFleet, fleet: TestClient) -> None:
     said(f"schedule add night {daily(sim, 60)} {PLAIN}")
     fleet.put("/api/pause", json={"reason": "outage", "until": (sim.now + timedelta(minutes=30)).isoformat()})
-    assert len(fleet.get("/api/overview").json()["next_runs"]) == 1
+    assert "still paused" not in typed("status").output
     assert "This replaces: " in said("pause")
     (found,) = fleet.get("/api/pause").json()["pauses"]
     assert (found["reason"], found["until"]) == ("outage", None)
-    assert fleet.get("/api/overview").json()["next_runs"] == []
+    assert "unless changes are still paused" in " ".join(typed("status").output.split())
     assert said("schedule preview night").count("The next run is skipped.") == 1
 
 
