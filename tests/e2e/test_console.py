@@ -219,6 +219,7 @@ def test_investigation_proposal_is_approved_and_patches_the_guest(demo: Demo, pa
     check_page(page, "investigation")
     assert installed(demo, 102)["nanny-demo-web"] != "1.1-1"
     press(page, "Approve")
+    confirm(page)
     page.get_by_role("link", name="Open task").click(timeout=240_000)
     expect(page.locator("#packages")).to_contain_text("nanny-demo-web")
     assert installed(demo, 102)["nanny-demo-web"] == "1.1-1"
@@ -376,10 +377,35 @@ def test_a_playbook_is_checked_and_then_run(page: Page, tmp_path: Path) -> None:
     expect(page.get_by_role("button", name="Run as checked")).to_be_visible()
     assert not (tmp_path / "note").exists()
     submit(page, "Run as checked")
+    confirm(page)
     expect(page.locator("#summary .badge")).to_have_text("ok")
     expect(page.get_by_role("row", name="Write a note")).to_contain_text("changed")
     assert (tmp_path / "note").read_text() == "3"
     check_page(page, "playbook-run")
+
+
+def test_forms_neither_repeat_nor_lose_an_entry(demo: Demo, page: Page) -> None:
+    http = demo.stage.http
+    page.goto("/console/tokens")
+    submit(page, "Create token", {"Name": "reloaded"})
+    page.reload()
+    expect(page.get_by_role("alert")).to_contain_text("already sent")
+    assert [row["name"] for row in http.get("/api/tokens").json()["items"]].count("reloaded") == 1
+
+    body = {"name": "kept", "cron": "sun 05:00", "duration_seconds": 3600}
+    team_id = http.get("/api/agents").json()["items"][0]["team_id"]
+    http.post("/api/windows", json=body | {"team_id": team_id}).raise_for_status()
+    page.goto("/console/windows/kept")
+    http.put("/api/windows/kept", json=body | {"duration_seconds": 7200}).raise_for_status()
+    press(page, "Save window")
+    expect(page.get_by_role("alert")).to_contain_text("changed after you opened this form")
+    page.reload()
+    expect(page.get_by_label("Length")).to_have_value("2h")
+    press(page, "Delete")
+    confirm(page)
+    check_page(page, "undo")
+    press(page, "Undo")
+    assert http.delete("/api/windows/kept").is_success
 
 
 def test_a_colleague_sees_a_changed_setting(demo: Demo, page: Page, open_console: OpenConsole) -> None:
