@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import httpx
+
 from nanny_ops.lab.demo import demo_guests
 from nanny_ops.lab.demo.demo_guests import WEB
 from nanny_ops.lab.demo.stage import PROGRAMS, Stage, cluster, control_plane
@@ -37,6 +39,8 @@ class Site:
     mailbox: Mailbox
     #: The rollouts that have waited for their recheck.
     hurried: list[str] = field(default_factory=list)
+    #: The session of the console, once a test has signed in.
+    cookies: httpx.Cookies = field(default_factory=httpx.Cookies)
 
     def token(self, *scopes: str) -> str:
         return self.stage.post("/api/tokens", {"name": "-".join(scopes), "scopes": scopes})["token"]

@@ -84,7 +84,10 @@ def play(site: Site, *tasks: dict[str, Any]) -> tuple[int, str]:
 @contextmanager
 def console(site: Site) -> Iterator[httpx.Client]:
     with httpx.Client(base_url=site.stage.url, follow_redirects=True, trust_env=False, timeout=TIMEOUT) as browser:
-        browser.post("/console/sign-in", data={"email": EMAIL, "password": site.stage.password}).raise_for_status()
+        if not site.cookies:  # the control plane limits the sign-ins of a minute
+            browser.post("/console/sign-in", data={"email": EMAIL, "password": site.stage.password}).raise_for_status()
+            site.cookies.update(browser.cookies)
+        browser.cookies = site.cookies
         yield browser
 
 
