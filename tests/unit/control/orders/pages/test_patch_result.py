@@ -72,7 +72,7 @@ def test_a_rolled_back_patch_begins_with_the_cause_and_the_next_step(
     assert re.search(r"<details open>\s*<summary><bdi>shop.service", page)
     assert "shop.service has failed" not in page.partition('id="evidence"')[2].partition('id="internals">')[0]
     assert "/rollback" not in page
-    assert "rollout-" not in page
+    assert page.count("rollout-") == page.count('href="/console/reports/rollout-') == 1
     attention = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}
     assert "Cause: shop 2 (suspected)" in attention["shop: rolled back after a failed update"]
 
