@@ -67,8 +67,7 @@ def script(vmid: int, source: str) -> str:
 
 def set_up(node: Host, vmid: int, source: str) -> None:
     """Write the job; cron mails its errors to root. Raises MachineError."""
-    write = 'mkdir -p "$(dirname "$0")" && cat >"$0.new" && chmod 755 "$0.new" && mv "$0.new" "$0"'
-    node.must("sh", "-c", write, JOB, stdin=script(vmid, source).encode())
+    node.write_program(JOB, script(vmid, source))
 
 
 def newest(node: Host) -> str:

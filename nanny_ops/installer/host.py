@@ -106,6 +106,11 @@ class Host:
         script = 'cp -p "$0" "$0.new" && cat >"$0.new" && sync "$0.new" && mv "$0.new" "$0"'
         self.must("sh", "-c", script, path, stdin=text.encode(errors="surrogateescape"))
 
+    def write_program(self, path: str, text: str) -> None:
+        """Create or replace an executable file atomically. Raises MachineError."""
+        script = 'mkdir -p "$(dirname "$0")" && cat >"$0.new" && chmod 755 "$0.new" && mv "$0.new" "$0"'
+        self.must("sh", "-c", script, path, stdin=text.encode())
+
     def addresses(self) -> list[str]:
         """Return its IP addresses, those of version 4 first, without loopback and link-local ones.
 

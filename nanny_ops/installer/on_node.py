@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from dataclasses import replace
 
 from nanny_ops.errors import MachineError, SettingsError
-from nanny_ops.installer import backup_copy, bundle, container, control_plane, options, uplink
+from nanny_ops.installer import backup_copy, bundle, container, control_plane, node_command, options, uplink
 from nanny_ops.installer.answer import Invitation, checked
 from nanny_ops.installer.bundle import Package
 from nanny_ops.installer.container import MEMORY, Plan
@@ -55,7 +55,10 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
             wanted = replace(wanted, proxy=proxy.for_advisories)
         installed = plane.install(files, wanted, terminal)
     invitation: Invitation | None = None
+    command = f"pct exec {vmid} -- nanny-ops"
     try:
+        if node_command.set_up(host, vmid):
+            command = "nanny-ops"
         backup_copy.set_up(host, vmid, checked(plane.settings().get("backup_dir", BACKUPS), "path"))
         if copy:
             return
@@ -65,7 +68,7 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
         elif not wanted.no_join:
             _join(node, invitation, package, wanted, terminal)
     finally:  # the password must be shown whatever becomes of the nodes
-        _show(installed, vmid, planned, terminal)
+        _show(installed, command, planned, terminal)
         if invitation is not None:
             introduction = "To join another node or cluster, run this as root there within an hour:"
             control_plane.show_join_line(invitation, package, terminal, introduction)
@@ -202,9 +205,8 @@ def _join(node: Node, invitation: Invitation, package: Package, wanted: Options,
         )
 
 
-def _show(installed: Installed, vmid: int, planned: Plan | None, terminal: Terminal) -> None:
-    control_plane.show(installed, terminal, f"pct exec {vmid} -- nanny-ops")
+def _show(installed: Installed, command: str, planned: Plan | None, terminal: Terminal) -> None:
+    control_plane.show(installed, terminal, command)
     if planned and planned.network.address is None:
-        terminal.say(
-            f"Reserve its address in your DHCP server, or the console may move. 'pct config {vmid}' has its MAC."
-        )
+        where = f"'pct config {planned.vmid}' has its MAC"
+        terminal.say(f"Reserve its address in your DHCP server, or the console may move. {where}.")

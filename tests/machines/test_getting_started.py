@@ -166,9 +166,9 @@ def the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on_the_
     assert site.inside("systemctl", "is-enabled", *units).split() == ["enabled"] * 3
     assert site.inside("systemctl", "is-active", *units).split() == ["active"] * 3
     assert 'advisory_feeds = "on"' in site.inside("cat", "/etc/nanny-ops/control.toml")
-    assert EMAIL in site.inside("nanny-ops-admin", "user", "list")
+    assert EMAIL in site.node.must("nanny-ops-admin", "user", "list")
     assert site.node.must("ls", "/opt").split() == ["nanny-agent"]
-    assert "nanny-ops" not in site.node.must("ls", "/var/tmp", "/tmp", "/var/lib", "/usr/local/bin", "/usr/share")
+    assert "nanny-ops" not in site.node.must("ls", "/var/tmp", "/tmp", "/var/lib", "/usr/share")
     assert "nanny-ops-install" not in site.inside("ls", "/var/tmp")
     assert site.testbed.proxmox.cluster.storages["local"].volumes_on(NODE) == [], "the template is removed"
     assert len(site.ask("agent", "list")) == len(site.testbed.machines)
@@ -252,6 +252,7 @@ def the_same_command_upgrades_after_a_backup(site: Site) -> None:
     assert "backup_keep = 9  # mine" in settings
     assert site.node.must("cat", "/etc/nanny-ops/policy.toml") == policy
     assert "all-guests" in [schedule["name"] for schedule in site.ask("schedule", "list")]
+    assert "all-guests" in site.terminal.type("nanny-ops schedule list"), "the node still has the command"
     assert len(site.ask("agent", "list")) == len(site.testbed.machines)
 
 
@@ -272,7 +273,7 @@ def schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) -> None
 
 
 def await_warning(site: Site, warning: str) -> None:
-    change = f"pct exec {CONTAINER} -- nanny-ops schedule change web --reboot always"
+    change = "nanny-ops schedule change web --reboot always"
     # On a busy machine the agent answers later than a request waits.
     until(
         lambda: warning in " ".join(site.terminal.type(change).split()),

@@ -23,13 +23,18 @@ TIMEOUT, QUIT_TIMEOUT = 15, 1
 #: Seconds for the answer to the content. A server may filter the mail first, and delivers it even if nobody waits.
 DATA_TIMEOUT = 120
 OK, CLOSING, NEEDS_LOGIN, BAD_ADDRESS = 250, 421, 530, 553
+_UNTRUSTED = (
+    "has a certificate that is untrusted, expired or for another name. Use the server name in the certificate. "
+    "For a private CA, copy its .crt file to /usr/local/share/ca-certificates on the control plane, and run "
+    "'update-ca-certificates' there"
+)
 #: What to say of an error, by the first class that fits; the server's own words may repeat the password.
 _ADVICE: tuple[tuple[type[Exception], str], ...] = (
     (smtplib.SMTPAuthenticationError, "refused the user or the password; some providers need a password for apps"),
     (smtplib.SMTPSenderRefused, "refused the sender; use an address of the account, and give user and password"),
     (smtplib.SMTPNotSupportedError, "offers no STARTTLS or no sign-in; check the port and the encryption"),
     (smtplib.SMTPResponseException, "refused the mail"),
-    (ssl.SSLCertVerificationError, "has a certificate that is not trusted or is for another name; see SSL_CERT_FILE"),
+    (ssl.SSLCertVerificationError, _UNTRUSTED),
     (ssl.SSLError, "does not speak TLS on this port; try STARTTLS"),
     (smtplib.SMTPServerDisconnected, "did not answer as a mail server; check the port and the encryption"),
     (TimeoutError, "did not answer; check its name, the port and the firewall"),

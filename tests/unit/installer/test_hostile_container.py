@@ -13,7 +13,7 @@ from typing import Any, Self
 import pytest
 
 from nanny_ops.installer import __main__ as installer
-from nanny_ops.installer import backup_copy, on_node
+from nanny_ops.installer import backup_copy, node_command, on_node
 from nanny_ops.installer import container as container_module
 from nanny_ops.installer.control_plane import TLS, ControlPlane
 from nanny_ops.installer.host import Host
@@ -101,6 +101,7 @@ def site(container: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captur
     monkeypatch.setattr(on_node, "Node", lambda _host: node)
     monkeypatch.setattr(on_node, "IDENTITY", "identity")
     monkeypatch.setattr(backup_copy, "JOB", "cron/job")
+    monkeypatch.setattr(node_command, "COMMANDS", {"node/nanny-ops": "nanny-ops"})
     monkeypatch.setattr(on_node, "POLICY", "policy")
     monkeypatch.setattr(container_module, "find", lambda _node: 100)
     monkeypatch.setattr(container_module, "start", lambda *_: None)

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.installer import backup_copy, bundle, container, on_node, uplink
+from nanny_ops.installer import backup_copy, bundle, container, node_command, on_node, uplink
 from nanny_ops.installer.control_plane import ControlPlane, Installed
 from nanny_ops.installer.host import Host
 from nanny_ops.installer.options import Options
@@ -68,6 +68,7 @@ class Installer:
         self.monkeypatch.setattr(ControlPlane, "invite", lambda *_: None)
         self.monkeypatch.setattr(container, "start", lambda *_: None)
         self.monkeypatch.setattr(backup_copy, "set_up", lambda *_: None)
+        self.monkeypatch.setattr(node_command, "set_up", lambda *_: True)
         self.monkeypatch.setattr(ControlPlane, "install", install)
         on_node.install(host, Options(Path(), yes=True, email="a@example.com", no_join=True, **given), Terminal(False))
         result.printed = self.capsys.readouterr().out
