@@ -19,6 +19,7 @@ from nanny_ops.protocol.agents.offline_schedule import PATH, OfflineStart
 from nanny_ops.protocol.operation import Ack, AckAnswer, Outcome, Renew, Status
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from nanny_ops.protocol.text.clock import parse_stamp
+from nanny_ops.protocol.text.local_times import moment
 
 log = logging.getLogger(__name__)
 #: Statuses that drop the order if the response has an error code of the control plane; after a proxy's error, the order
@@ -231,6 +232,6 @@ class OrderSession:
         expires_at = self.order.record.get("expires_at")
         try:
             if expires_at and self._now() >= parse_stamp(str(expires_at)):
-                raise Withdrawn(f"Expired at {expires_at}, before it began.")
+                raise Withdrawn(f"Expired at {moment(parse_stamp(str(expires_at)))}, before it began.")
         except ValidationFailed as error:
             raise Refused(Outcome.REFUSED, error.message) from error

@@ -5,6 +5,7 @@ import re
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.regression import APT, OLD_VERSION, UNATTENDED, ForeignUpdate, SuspectedUpdate
 from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.text.local_times import moment
 
 _NAME = re.compile(r"[a-z0-9_][a-z0-9_+.-]{0,79}", re.IGNORECASE | re.ASCII)
 #: As ``old_versions.sh`` simulates it.
@@ -15,7 +16,7 @@ _RESTORE = "a snapshot or backup from before that update brings it back, and dis
 def installation(name: str, origin: ForeignUpdate) -> str:
     """Return who has installed a package, and when."""
     at = parse_reported(origin.at)
-    when = f" at {at:%Y-%m-%d %H:%M UTC}" if at else ""
+    when = f" at {moment(at)}" if at else ""
     if origin.installer == UNATTENDED:
         return f"By apt's history, unattended-upgrades installed {name}{when}."
     if origin.installer == APT:

@@ -6,6 +6,7 @@ from typing import Annotated
 from annotated_types import MaxLen
 
 from nanny_ops.protocol.text.clock import parse_stamp
+from nanny_ops.protocol.text.local_times import moment
 
 #: The tag in Proxmox VE that excludes a guest; its case does not matter.
 TAG = "no-patch"
@@ -37,7 +38,7 @@ class Exclusion:
         if self.has_tag:
             reasons.append(f"it has the tag {TAG}")
         elif self.expires_at:
-            text += f" until {parse_stamp(self.expires_at):%Y-%m-%d %H:%M} UTC"
+            text += f" until {moment(parse_stamp(self.expires_at))}"
         return f"{text}: {'; '.join(reasons)}" if reasons else text
 
     def how_to_end(self, vmid: int) -> str:

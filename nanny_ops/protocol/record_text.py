@@ -2,9 +2,11 @@
 
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import tzinfo
 
 from nanny_ops.protocol.result_record import LABELS, FieldName, ResultRecord
 from nanny_ops.protocol.text import printed_command
+from nanny_ops.protocol.text.local_times import with_local_times
 from nanny_ops.protocol.text.shortening import shortened
 
 #: The values of all records begin in the same column.
@@ -18,6 +20,7 @@ _MOST_IMPORTANT: tuple[FieldName, ...] = (
 #: A cut period or instruction would mislead, so these are whole or absent. A safeguard may be a restore command
 #: with all that the command destroys.
 _NEVER_CUT: tuple[FieldName, ...] = ("data_loss", "kept_state", "action", "safeguards")
+_VERBATIM: tuple[FieldName, ...] = ("log", "recovery")
 
 
 def lines(record: ResultRecord, width: int | None = None, indent: str = "") -> list[str]:
@@ -57,12 +60,21 @@ def short(record: ResultRecord, limit: int) -> list[str]:
 
 
 def converted(record: ResultRecord, convert: Callable[[str], str]) -> ResultRecord:
-    """Return the record with each text converted, for example to local times or without control characters."""
+    """Return the record with each text converted, for example without control characters."""
     fields = [
         replace(one, values=list(map(_printable if one.name == "recovery" else convert, one.values)))
         for one in record.fields
     ]
     return ResultRecord(headline=convert(record.headline), fields=fields)
+
+
+def in_zone(record: ResultRecord, zone: tzinfo | None) -> ResultRecord:
+    """Return the record with its times in a time zone; a quoted log line and a command stay as they are."""
+    fields = [
+        one if one.name in _VERBATIM else replace(one, values=[with_local_times(text, zone) for text in one.values])
+        for one in record.fields
+    ]
+    return ResultRecord(headline=with_local_times(record.headline, zone), fields=fields)
 
 
 def _printable(command: str) -> str:

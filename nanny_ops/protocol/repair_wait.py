@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.text.local_times import moment
 
 #: The longest wait in seconds, and how often one upgrade may wait.
 MAX_SECONDS, MAX_WAITS = 48 * 3600, 10
@@ -34,7 +35,7 @@ class RepairWait:
     def deadline(self) -> str:
         """Return its end as a person reads it."""
         until = parse_reported(self.until)
-        return f"{until:%Y-%m-%d %H:%M} UTC" if until else self.until
+        return moment(until) if until else self.until
 
     def describe(self, guest: str) -> str:
         """Return its state and the commands that end it, for a request that it stands in the way of."""

@@ -87,8 +87,9 @@ def _code(
 
 
 def _as_value(sentence: str) -> str:
-    """Return a sentence of this project, which begins with no name, as a value."""
-    return sentence[:1].lower() + sentence[1:].removesuffix(".")
+    """Return a sentence of this project, which begins with no other name than Proxmox VE, as a value."""
+    initial = sentence[:1] if sentence.startswith("Proxmox") else sentence[:1].lower()
+    return initial + sentence[1:].removesuffix(".")
 
 
 _ROLL_BACK = "`nanny-ops snapshot rollback GUEST`"

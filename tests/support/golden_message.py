@@ -9,6 +9,7 @@ import uuid
 from collections.abc import Mapping
 from typing import Any
 
+from tests.support import time_zones
 from tests.support.tree import ROOT
 
 MESSAGES = ROOT / "tests" / "golden" / "messages"
@@ -20,6 +21,7 @@ _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 def compare(name: str, text: str) -> None:
     """Assert that a text equals the file ``NAME.txt``, after its random IDs were replaced by fixed ones."""
     path, text = MESSAGES / f"{name}.txt", with_fixed_ids(text).rstrip("\n") + "\n"
+    assert len(time_zones.of_text(text)) <= 1, "a message has one time zone"
     if os.environ.get("NANNY_GOLDEN") == "write":
         MESSAGES.mkdir(exist_ok=True)
         path.write_text(text)

@@ -1,16 +1,14 @@
 """Format values for users: never as JSON, with readable times and sizes."""
 
-import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
 from nanny_ops.protocol.text import duration
-from nanny_ops.protocol.text.clock import parse_stamp
+from nanny_ops.protocol.text.clock import STAMP, parse_stamp
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.text.units import size
 
-STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|\+00:00)")
 MIB = 1024 * 1024
 #: Minimum seconds since 1970 for a number under such a key to count as a timestamp.
 EPOCH = 10**8

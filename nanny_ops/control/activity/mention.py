@@ -11,9 +11,9 @@ from nanny_ops.control.activity.order_history import NamedOrder
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.protocol.text.clock import STAMP
 
 _ID = re.compile(r"([a-z]+-[0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|([0-9a-f]{12})[0-9a-f]{20,52}")
-_STAMP = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")
 
 
 @dataclass(frozen=True)
@@ -36,7 +36,7 @@ class Mentions:
     @staticmethod
     def is_time(value: object) -> bool:
         """Return whether a detail is a time in UTC."""
-        return isinstance(value, str) and bool(_STAMP.fullmatch(value))
+        return isinstance(value, str) and bool(STAMP.fullmatch(value))
 
 
 def read(tx: Tx, person: Person, values: Iterable[object]) -> Mentions:

@@ -24,6 +24,7 @@ from nanny_ops.control.scripts import shared_key, signature, signing
 from nanny_ops.control.scripts.signing import Signer
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Unavailable
+from nanny_ops.protocol.text.local_times import moment
 
 log = structlog.get_logger()
 #: Seconds between two signs of life, and between two searches for what is left in the data directory or by others.
@@ -94,7 +95,7 @@ class Membership:
         return {
             other.place: planes.difference(own, other)
             if planes.is_up(other, now)
-            else f"It has not run since {other.seen_at:%Y-%m-%d %H:%M} UTC."
+            else f"It has not run since {moment(other.seen_at)}."
             for other in self._others
             if own is not None and not other.stopped and now - other.seen_at < timedelta(days=1)
         }

@@ -29,6 +29,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.errors import DatabaseUnreachable
 from nanny_ops.protocol.exclusion import TAG
 from nanny_ops.protocol.text.clock import parse_stamp
+from nanny_ops.protocol.text.local_times import moment
 
 log = structlog.get_logger()
 FILE = "restored.json"
@@ -82,7 +83,7 @@ def announce(database: Database, data_dir: Path, now: datetime) -> None:
 
 
 def _pause_and_tell(tx: Tx, notice: Notice, now: datetime) -> None:
-    backup = f"its backup of {parse_stamp(notice.made_at):%Y-%m-%d %H:%M} UTC" if notice.made_at else "a backup"
+    backup = f"its backup of {moment(parse_stamp(notice.made_at))}" if notice.made_at else "a backup"
     title = f"The control plane was restored to {backup}, and all changes are paused"
     for team_id in team_store.every(tx):
         switch.begin(tx, StoredPause(team_id, f"the control plane was restored to {backup}", "", now, None))

@@ -21,6 +21,7 @@ from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.orders.jobs import Job
 from nanny_ops.control.playbooks import draft
 from nanny_ops.protocol.documents.generation import ContentRequest
+from nanny_ops.protocol.text.local_times import moment
 
 #: Rows of a table, and quoted documents, by length.
 ROWS, QUOTES = {"brief": 5, "standard": 20, "detailed": 100}, {"brief": 1, "standard": 3, "detailed": 6}
@@ -90,7 +91,7 @@ class _Document:
             return draft.compose(self.request.topic, [target.name for target in scope])
         parts = [
             f"# {reporting.escape(' '.join(self.request.topic.split()))}",
-            f"{kind.replace('_', ' ').capitalize()}, generated on {self.view.now:%Y-%m-%d at %H:%M} UTC.",
+            f"{kind.replace('_', ' ').capitalize()}, generated at {moment(self.view.now)}.",
         ]
         if kind == "postmortem":
             parts += self._investigations() or self._quotes("incidents") or ["No investigation matches the topic."]

@@ -13,6 +13,7 @@ from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolInfo, ToolResult
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text.clock import from_seconds
+from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.text.plural import noun_for
 
 GUESTS, NODES, CLUSTERS = "/api/proxmox/guests", "/api/proxmox/nodes", "/api/proxmox/clusters"
@@ -162,7 +163,7 @@ def percent(part: float | None, total: float | None) -> float | None:
 
 def minute(at: datetime | float | None) -> str | None:
     """Format a time, or seconds since 1970 as Proxmox VE reports them."""
-    return f"{at if isinstance(at, datetime) else from_seconds(at):%Y-%m-%d %H:%M} UTC" if at else None
+    return moment(at if isinstance(at, datetime) else from_seconds(at)) if at else None
 
 
 def _singular(predicate: str) -> str:

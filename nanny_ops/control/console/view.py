@@ -16,7 +16,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined, Template
 
 from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import Person, Role
-from nanny_ops.control.console import advice, asset, directory, display, navigation, terms
+from nanny_ops.control.console import advice, asset, directory, display, navigation, page_times, terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.http import browser, sub_path
@@ -123,7 +123,7 @@ def render(request: Request, person: Person | None, name: str, values: Mapping[s
         text = _text_of(template(name), {"person": person, **values})
     finally:
         _VIEW.reset(token)
-    text = sub_path.in_page(text, sub_path.prefix_of(services_of(request).settings))
+    text = sub_path.in_page(page_times.in_zone(text, view.zone), sub_path.prefix_of(services_of(request).settings))
     error = view.form.error
     status = getattr(error, "operator_status", error.status) if error else 200
     return HTMLResponse(text.encode(errors="replace"), status, error.headers if error else None)

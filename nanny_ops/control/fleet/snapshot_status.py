@@ -13,7 +13,8 @@ from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapsh
 from nanny_ops.control.fleet.usage import guest_key
 from nanny_ops.protocol.pve.guest import Snapshot as ListedSnapshot
 from nanny_ops.protocol.snapshot import PREFIX, maker_of
-from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
+from nanny_ops.protocol.text.clock import age_seconds
+from nanny_ops.protocol.text.local_times import moment
 
 #: Age from which a list says nothing about the present; lists are read once an hour.
 STALE = timedelta(hours=3)
@@ -64,7 +65,7 @@ class LastReadings:
             return Presence(None, reason="" if line is None else line.reason)
         age = self._age(line.at)
         if guest.unknown_since is not None:
-            since = stamp_optional(guest.unknown_since)
+            since = moment(guest.unknown_since)
             return Presence(None, line.at, age, f"No agent has reported its guest since {since}.")
         if line.state != "ok" or self.now - line.at > STALE:
             reason = line.reason or f"Its guest was last checked {age // 3600} hours ago."

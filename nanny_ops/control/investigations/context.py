@@ -23,6 +23,7 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.timeline import with_timeline
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import SECOND, stamp
+from nanny_ops.protocol.text.local_times import moment
 
 #: Events that may explain a problem, with their descriptions.
 CHANGES = {
@@ -70,7 +71,7 @@ def readable_folders(tx: Tx, order: StoredOrder) -> list[str]:
 
 def recent_changes(tx: Tx, order: StoredOrder, now: datetime) -> list[str]:
     """Return what has happened to the target and its node in the last week, newest first."""
-    return [f"{event.at:%Y-%m-%d %H:%M} UTC {_describe(event)}" for event in _changes(tx, order, now)]
+    return [f"{moment(event.at)} {_describe(event)}" for event in _changes(tx, order, now)]
 
 
 def with_changes(tx: Tx, order: StoredOrder, diagnosis: Diagnosis, now: datetime) -> Diagnosis:

@@ -20,7 +20,8 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import OPEN, Ack, Outcome, Status
 from nanny_ops.protocol.reboot import REASON_CAP
-from nanny_ops.protocol.text.clock import SECOND, from_micros, micros, stamp
+from nanny_ops.protocol.text.clock import SECOND, from_micros, micros
+from nanny_ops.protocol.text.local_times import moment
 
 #: The time between an acknowledgement and the earliest start that counts: Proxmox VE reports uptimes in whole
 #: seconds and a little late, and no target restarts sooner.
@@ -84,7 +85,7 @@ def complete_confirmed(tx: Tx, now: datetime) -> list[StoredOrder]:
 
 
 def _complete(tx: Tx, order: StoredOrder, began: int, now: datetime) -> StoredOrder:
-    reason = f"It runs since {stamp(from_micros(began))}, after the agent acknowledged the task."
+    reason = f"It runs since {moment(from_micros(began))}, after the agent acknowledged the task."
     done = lifecycle.move(tx, order, Status.COMPLETED, now, outcome=Outcome.OK.value, reason=reason)
     leases.release(tx, done, now)
     return done

@@ -20,7 +20,6 @@ from nanny_ops.control.notifications.texts.text import Text
 from nanny_ops.control.reports import wording
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.operation import GOOD
-from nanny_ops.protocol.text import local_times
 
 
 def describe(tx: Tx, team_id: str, record: Record) -> Text:
@@ -30,7 +29,7 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     schedule = schedule_store.get(tx, schedule_id) if schedule_id else None
     zone = wording.zone_of(tx, team_id, schedule.window_id if schedule else "")
     text = _of_result(tx, team_id, record) or _of_other_event(tx, team_id, record, zone)
-    return text.converted(lambda line: wording.line(local_times.with_local_times(line, zone), wording.LONG_LINE))
+    return text.in_zone(zone).converted(lambda line: wording.line(line, wording.LONG_LINE))
 
 
 def _of_result(tx: Tx, team_id: str, record: Record) -> Text | None:

@@ -24,6 +24,7 @@ from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.agent import BreakerState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -92,7 +93,7 @@ def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: dateti
     until = row.failed_at + rest.pause
     reason = f"The node failed {counted(row.failures, 'time')} in a row, most recently with {row.reason}"
     if now < until:
-        return f"{reason}; the node is paused until {stamp(until)}, unless a user resumes it."
+        return f"{reason}; the node is paused until {moment(until)}, unless a user resumes it."
     return f"{reason}; another task is tried on the node first." if busy else ""
 
 

@@ -90,7 +90,8 @@ from nanny_ops.protocol.patch_order import OPTIONS, Hold
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.text import phrases
-from nanny_ops.protocol.text.clock import stamp, stamp_optional
+from nanny_ops.protocol.text.clock import parse_stamp, stamp, stamp_optional
+from nanny_ops.protocol.text.local_times import moment
 
 
 class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
@@ -458,7 +459,7 @@ def _refuse_held(only: Sequence[str], held: Sequence[Hold]) -> None:
     for name in only:
         if pattern := package_pattern.first_match(name, by_pattern):
             item = by_pattern[pattern]
-            until = f" until {item.expires_at}" if item.expires_at else ""
+            until = f" until {moment(parse_stamp(item.expires_at))}" if item.expires_at else ""
             raise Conflict(f"'{name}' is held{until}: {item.reason}", package=name)
 
 

@@ -8,6 +8,7 @@ from sqlalchemy import bindparam, delete, insert, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.installation import pauses
+from nanny_ops.protocol.text.local_times import moment
 
 _IN_FORCE = select(pauses).where(pauses.c.until.is_(None) | (pauses.c.until > bindparam("now")))
 
@@ -25,9 +26,9 @@ class StoredPause:
     @property
     def text(self) -> str:
         """Return the pause as one sentence."""
-        since = f"{self.created_at:%Y-%m-%d %H:%M} UTC"
+        since = moment(self.created_at)
         begun = f"by {self.created_by} since {since}" if self.created_by else f"since {since}"
-        end = f", until {self.until:%Y-%m-%d %H:%M} UTC" if self.until else ""
+        end = f", until {moment(self.until)}" if self.until else ""
         return f"All changes are paused {begun}{end}{self.reason and ': '}{self.reason.rstrip('.')}."
 
 

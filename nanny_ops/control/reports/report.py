@@ -476,12 +476,15 @@ def _section(section: ReportSection, zone: tzinfo | None) -> ReportSection:
 def _clean(item: ReportItem, zone: tzinfo | None) -> ReportItem:
     limit = wording.LONG_LINE if item.headlines or item.tone == "bad" else wording.LINE
 
-    def clean(text: str, most: int = limit) -> str:
-        return wording.line(local_times.with_local_times(text, zone), most)
+    def clean(text: str) -> str:
+        return wording.line(text, limit)
 
     item = replace(item, name=wording.line(item.name), place=wording.line(item.place))
     if item.record is None:
-        return replace(item, lines=[clean(text) for text in item.lines if text.strip()])
+        return replace(
+            item, lines=[clean(local_times.with_local_times(one, zone)) for one in item.lines if one.strip()]
+        )
+    record = record_text.in_zone(item.record, zone)
     # An action may be long, since it lists all that a command destroys.
-    actions = [clean(text, wording.LONG_LINE) for text in item.record.values("action")]
-    return item.with_record(record_text.converted(item.record, clean).replacing(action=actions))
+    actions = [wording.line(text, wording.LONG_LINE) for text in record.values("action")]
+    return item.with_record(record_text.converted(record, clean).replacing(action=actions))

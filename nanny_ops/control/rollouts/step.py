@@ -43,6 +43,7 @@ from nanny_ops.control.windows import guest_windows
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.text.shortening import shortened
 
 #: When a step is repeated for changes of other orders and of the fleet, which wake no rollout.
@@ -346,7 +347,7 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
     if run.progress.state == "running":
         recheck.place(run)
     if following is not None:
-        run.enter("waiting", f"Waiting for the next window, at {following.start:%Y-%m-%d %H:%M} UTC.", "waiting")
+        run.enter("waiting", f"Waiting for the next window, at {moment(following.start)}.", "waiting")
         # Never the current time, which would mean that this step has more to do.
         return min(max(following.start, run.now + timedelta(milliseconds=1)), run.now + longest)
     if window.is_paused(run.tx, run.progress, run.now):
@@ -403,7 +404,7 @@ def _recheck(run: Run) -> datetime | None:
     if run.ring.recheck == "due":
         until = min(progress.bake_until or run.now, recheck.time_of(run))  # the window may have been shortened
         if run.now < until and not run.ring.skipped:
-            run.enter("baking", f"The services of all changed targets are checked again at {until:%Y-%m-%d %H:%M} UTC.")
+            run.enter("baking", f"The services of all changed targets are checked again at {moment(until)}.")
             return until
         run.ring.recheck = "placed"
         progress.bake_until = None
@@ -435,7 +436,7 @@ def _bake(run: Run) -> datetime:
     until = progress.bake_until or run.now + timedelta(seconds=run.ring.bake_seconds)
     if run.now < until:
         progress.bake_until = until
-        run.enter("baking", f"Ring {run.ring.name} bakes until {until:%Y-%m-%d %H:%M:%S} UTC.", "baking")
+        run.enter("baking", f"Ring {run.ring.name} bakes until {moment(until)}.", "baking")
         return until
     progress.bake_until = None
     run.ring.baked = True

@@ -17,6 +17,7 @@ from nanny_ops.control.windows.store import Calendar, Window
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol import window as wire
 from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.window import CalendarSource, WindowPreview, WindowRequest
 
 WINDOWS = definition.Definitions("window", window_store.find)
@@ -181,5 +182,5 @@ def _warnings(occurrences: Occurrences, now: datetime) -> list[str]:
 def _warning(calendar: Calendar) -> str:
     return (
         f"A calendar cannot be read: {calendar.error} Unless that changes, the window stays closed after "
-        f"{calendar.known_until:%F %R} UTC."
+        f"{moment(calendar.known_until)}."
     )

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text import clock
+from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.text.redaction import MAX_LINE, masked_end
 
 #: The file's name, bytes read from the end of each output, and how many last lines are reported.
@@ -78,7 +79,7 @@ class Notice:
 
 def write(directory: Path, seconds: float, now: datetime, prefix: str = "") -> str:
     """Record a stall in a job's directory and return its message. Raises OSError."""
-    since = clock.stamp(now - timedelta(seconds=seconds))
+    since = moment(now - timedelta(seconds=seconds))
     last = [line for name in ("stdout", "stderr") for line in _last_lines(directory / f"{prefix}{name}")]
     suffix = f" Its last output: {' | '.join(last)}" if last else " It has printed nothing at all."
     subject = f"The script of {prefix.rstrip('.')}" if prefix else "The script"

@@ -1,5 +1,6 @@
 """Times in requests and responses: ISO 8601 in UTC, ending in ``Z``."""
 
+import re
 from datetime import UTC, datetime, timedelta
 
 from nanny_ops.errors import ValidationFailed
@@ -8,6 +9,8 @@ EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 #: The smallest step between two times.
 TICK = timedelta.resolution
 SECOND = timedelta(seconds=1)
+#: What :func:`stamp` writes, with any precision.
+STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|\+00:00)")
 _LAST_SECOND, _FAR_YEAR = 253_402_300_799, 9000
 
 

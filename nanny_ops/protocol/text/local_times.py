@@ -1,21 +1,26 @@
-"""Times in texts for people. They are stored in UTC, and converted to the reader's time zone for display."""
+"""Times in texts for people.
+
+Some texts are stored, or come from a node, before their reader's time zone is known. They have their times in UTC, in
+the two forms that :func:`moment` and :func:`period` write. Only these forms are converted for display: the timestamp
+of a log has seconds, and never matches.
+"""
 
 import re
+from collections.abc import Callable
 from datetime import UTC, datetime, tzinfo
 
 _DATE, _SECONDS = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d:\d\d"
-_PERIOD = rf"from (?P<day>{_DATE}) (?P<start>{_SECONDS}) to (?:(?P<last_day>{_DATE}) )?(?P<end>{_SECONDS}) UTC"
-_MOMENT = rf"(?P<moment>{_DATE}[T ]\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)"
-_UTC_TIMES = re.compile(rf"\b(?:{_PERIOD}|{_MOMENT})\b")
+_PERIOD = rf"from (?P<day>{_DATE}) (?P<start>{_SECONDS}) to (?:(?P<last_day>{_DATE}) )?(?P<end>{_SECONDS})"
+_OWN_TIMES = re.compile(rf"\b(?:{_PERIOD}|(?P<moment>{_DATE} \d\d:\d\d)) UTC\b(?![+-]\d)")
 
 
-def moment(at: datetime) -> str:
-    """Write a time as ``2027-01-31 02:00 UTC``, which :func:`with_local_times` converts."""
-    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+def moment(at: datetime, zone: tzinfo | None = UTC) -> str:
+    """Write a time as ``2027-01-31 02:00 UTC``."""
+    return f"{at.astimezone(zone):%Y-%m-%d %H:%M %Z}"
 
 
 def period(start: datetime, end: datetime, zone: tzinfo | None = UTC) -> str:
-    """Write ``from 2027-01-31 02:03:10 to 02:04:05 UTC``; :func:`with_local_times` converts a period in UTC."""
+    """Write ``from 2027-01-31 02:03:10 to 02:04:05 UTC``."""
     first, last = start.astimezone(zone), end.astimezone(zone)
     # The clocks may change within the period.
     first_zone = f" {first:%Z}" if first.utcoffset() != last.utcoffset() else ""
@@ -29,19 +34,19 @@ def local(at: datetime, zone: tzinfo | None) -> str:
     return f"{shown:%a} {shown.day} {shown:%b, %H:%M %Z}"
 
 
-def with_local_times(text: str, zone: tzinfo | None) -> str:
-    """Replace the times and periods in a text that are written in UTC."""
+def with_local_times(text: str, zone: tzinfo | None, write: Callable[[datetime, tzinfo | None], str] = local) -> str:
+    """Return a text with its moments and periods in a time zone; ``write`` gives the form of a moment."""
 
     def convert(match: re.Match[str]) -> str:
         try:
             if match["moment"]:
-                return local(_utc(match["moment"]), zone)
+                return write(_utc(match["moment"]), zone)
             last_day = match["last_day"] or match["day"]
             return period(_utc(f"{match['day']} {match['start']}"), _utc(f"{last_day} {match['end']}"), zone)
         except (ValueError, OverflowError):
             return match[0]
 
-    return _UTC_TIMES.sub(convert, text)
+    return _OWN_TIMES.sub(convert, text)
 
 
 def _utc(text: str) -> datetime:

@@ -86,5 +86,25 @@ def test_the_short_form_drops_the_log_before_the_action():
 def test_a_period_keeps_its_seconds_in_the_local_time_zone(start, end, expected):
     times = [datetime.fromisoformat(text).replace(tzinfo=UTC) for text in (start, end)]
     record = result_record.of(data_loss=local_times.period(*times))
-    shown = record_text.converted(record, lambda text: local_times.with_local_times(text, ZoneInfo("Europe/Berlin")))
+    shown = record_text.in_zone(record, ZoneInfo("Europe/Berlin"))
     assert shown.values("data_loss") == [expected]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "2027-01-31 02:03:10 UTC [812] FATAL: no pg_hba.conf entry",
+        "2027-01-31 02:03:10.123 UTC [812] PANIC: could not write",
+        '{"time":"2027-01-31T02:03:10Z","level":"error"}',
+        "2027-01-31T02:03Z worker died",
+    ],
+)
+def test_a_log_line_in_a_sentence_keeps_its_timestamp(line):
+    record = result_record.of(note=f"it fails (since 2027-01-31 02:00 UTC); log: {line}")
+    shown = record_text.in_zone(record, ZoneInfo("Europe/Berlin"))
+    assert shown.values("note") == [f"it fails (since Sun 31 Jan, 03:00 CET); log: {line}"]
+
+
+def test_the_log_field_is_never_converted():
+    record = result_record.of(log="the licence expired at 2027-01-31 02:00 UTC")
+    assert record_text.in_zone(record, ZoneInfo("Europe/Berlin")) == record

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
-from datetime import datetime
 from typing import Annotated
 
 import typer
@@ -29,6 +28,8 @@ from nanny_ops.cli.terminal.table import (
 )
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.overview import Attention, FleetOverview, NextRun
+from nanny_ops.protocol.text import local_times
+from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import counted, first_of
 
 app = Noun()
@@ -173,4 +174,5 @@ def _parts(counts: Mapping[str, int], first: Mapping[str, str]) -> str:
 
 
 def _run(run: NextRun) -> str:
-    return f"{datetime.fromisoformat(run.local_start):%a %Y-%m-%d %H:%M %Z} ({run.schedule}, {age(run.start)})"
+    start = parse_stamp(run.start)  # in UTC, as the times of the failures above it
+    return f"{start:%a} {local_times.moment(start)} ({run.schedule}, {age(run.start)})"

@@ -8,6 +8,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.protocol.text import units
+from nanny_ops.protocol.text.clock import STAMP, parse_reported
+from nanny_ops.protocol.text.local_times import moment
 
 #: Details that are in the title or the first lines, or that mean nothing to a reader; so do all IDs.
 _OMITTED = frozenset(
@@ -101,4 +103,6 @@ def _value(name: str, value: object) -> str:
         return ", ".join(map(str, value))
     if isinstance(value, int) and name.endswith("_mb"):
         return units.size(value * 2**20)
+    if isinstance(value, str) and STAMP.fullmatch(value) and (at := parse_reported(value)):
+        return moment(at)
     return "yes" if value is True else str(value)

@@ -2,9 +2,11 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from datetime import tzinfo
 
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.text.local_times import with_local_times
 
 
 @dataclass(frozen=True)
@@ -48,6 +50,12 @@ class Text:
         """Return the text with each line and each value converted."""
         parts = [Part(record_text.converted(one.record, convert), convert(one.heading)) for one in self.parts]
         return replace(self, title=convert(self.title), plain=[convert(one) for one in self.plain if one], parts=parts)
+
+    def in_zone(self, zone: tzinfo | None) -> "Text":
+        """Return the text with its times in the reader's time zone."""
+        parts = [replace(one, record=record_text.in_zone(one.record, zone)) for one in self.parts]
+        title, *plain = (with_local_times(line, zone) for line in (self.title, *self.plain))
+        return replace(self, title=title, plain=plain, parts=parts)
 
     def _lines(self, shown: Callable[[ResultRecord], ResultRecord]) -> list[str]:
         blocks = [

@@ -2,11 +2,13 @@
 
 from dataclasses import replace
 from typing import Any
+from zoneinfo import ZoneInfo
 
 import pytest
 
 from nanny_ops.cli.operator.notifications.notification import MAIL_RULES
 from nanny_ops.control.notifications import short_report
+from nanny_ops.control.reports import wording
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, SavedEvidence, ServiceChange, Watch
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -48,6 +50,12 @@ class Fleet(PackagedFleet):
         if job.order.request.get("verifies") and self.guests[job.machine.name].is_healthy:
             return replace(done, report=replace(report, watch=Watch(result="healthy")))
         return done
+
+
+@pytest.fixture(autouse=True)
+def berlin(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Show the reports in another time zone than that of the stored texts, so that a missed time stands out."""
+    monkeypatch.setattr(wording, "zone_of", lambda *_: ZoneInfo("Europe/Berlin"))
 
 
 def make(site: Site, *broken: str, **schedule: Any) -> Fleet:
