@@ -34,6 +34,7 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/node.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
+. "${0%/*}/unsupplied.sh"
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
@@ -166,8 +167,10 @@ none_answers() { # whether all repositories are unreachable
     [ "$known" -gt 0 ] && [ "$(grep -c . "$work/missed")" -ge "$known" ]
 }
 # Without a repository, or with only the medium of the installer, apk finds no updates and reports no error.
+lacks_repository=false
 if [ -f "$root/etc/apk/repositories" ] &&
     ! cat "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list 2>/dev/null | grep -q -v -E '^[[:space:]]*(#|$|/media/)'; then
+    lacks_repository=true
     caution repository_missing Alpine '' "No repository of Alpine is enabled in /etc/apk/repositories, so it gets no updates. Run 'setup-apkrepos'."
 fi
 apk_ --update-cache update # without the option, apk 2.14.10 keeps an index for four hours
@@ -266,6 +269,24 @@ keep_release() {
     fi
 }
 keep_release
+
+# The world file has the software that the admin has asked for. A package from a file has a checksum there, and so
+# counts as held. A virtual package has a date as its version.
+report_lost_sources() {
+    [ -z "$incomplete" ] && [ ! -s "$work/other-release" ] && ! $lacks_repository || return 0
+    wanted=$(sed -n '/=20[0-9]\{6\}\.[0-9]\{6\}$/d; s/^\([^!.@=<>~][^@=<>~]*\).*/\1/p' "$root/etc/apk/world" 2>/dev/null)
+    [ -n "$wanted" ] || return 0
+    # shellcheck disable=SC2086 # names hold no blanks
+    apk_ policy $wanted || { sources_unread && return; }
+    awk -v OFS='\t' 'function close_package() { if (installed && !supplied) print name, (name in held ? "" : "lost"); installed = supplied = 0 }
+        FILENAME == ARGV[1] { held[$1] = 1; next }
+        / policy:$/ { close_package(); name = $1; next }
+        $1 ~ /lib\/apk\/db\/installed/ { installed = 1; next }
+        /^    / && $1 !~ /^\/var\/tmp\/nanny-|^etc\/apk\/cache/ { supplied = 1 }
+        END { close_package() }' "$work/held" "$said" >"$work/unsupplied"
+    report_unsupplied "$work/unsupplied" 'apk add PACKAGE=VERSION'
+}
+report_lost_sources
 
 list_updates
 

@@ -40,11 +40,14 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
+. "${0%/*}/unsupplied.sh"
 . "${0%/*}/apt_get.sh"
 . "${0%/*}/apt_cause.sh"
 . "${0%/*}/apt_source.sh"
 . "${0%/*}/apt_index.sh"
 . "${0%/*}/apt_supply.sh"
+. "${0%/*}/apt_unsupplied.sh"
+. "${0%/*}/apt_preferences.sh"
 . "${0%/*}/apt_other_release.sh"
 . "${0%/*}/apt_cache.sh"
 . "${0%/*}/apt_state.sh"
@@ -198,6 +201,7 @@ if $security_only && ! $has_security; then
 fi
 read_versions "$simulated_all" # else a repair may have changed the packages
 report_missing_repositories
+report_lost_sources
 find_replacements
 # A full upgrade might remove packages to get around a barred version.
 if bar_for_node; then simulated_all=false dist_upgrade=false; fi

@@ -40,8 +40,8 @@ needed_and_left() { # package, its plan: print the other updates of that plan wh
         FILENAME == ARGV[1] { if ($4 !~ /^(kept_back|not_selected|not_security|security_unknown)$/) stays[$1] = 1; next }
         $1 != self && $3 != "" && ($1 in stays) { print $1 }' "$work/left" "$2" | head -n 5 | join ' '
 }
-# Print $work/left, with the obstacles of the first packages that are kept back, security fixes first: each takes a
-# second or two.
+# Print $work/left, with the setting that pins a security update, and with the obstacles of the first packages that are
+# kept back, security fixes first: each takes a second or two.
 with_obstacles() {
     [ -s "$work/left" ] || return 0
     mkdir -p "$work/none"
@@ -51,8 +51,9 @@ with_obstacles() {
         while read -r _ name version; do
             printf '%s\t%s\n' "$name" "$(obstacles "$name" "$version")"
         done | cat - "$work/explained" >"$work/obstacles"
-    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { found[$1] = $2 OFS $3; next } { print $1, $2, $3, $4, $5, ($4 == "kept_back" ? found[$1] : "") }
-    ' "$work/obstacles" "$work/left"
+    pinning_settings >"$work/pinned-by"
+    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { found[$1] = $2 OFS $3; next } FILENAME == ARGV[2] { pin[$1] = $2; next }
+        { print $1, $2, $3, $4, $5, pin[$1], ($4 == "kept_back" ? found[$1] : "") }' "$work/obstacles" "$work/pinned-by" "$work/left"
 }
 
 # Print a note for each update that is not in the plan: the candidates under the administrator's preferences, the versions
@@ -105,7 +106,7 @@ report_left() {
     report_limit "$work/plan" "$work/before"
     report_left_for_node kept_back
     ! $distribution_only || report_left_vendors
-    with_obstacles | notes left name old_version version why security: needs removes
+    with_obstacles | notes left name old_version version why security: pinned_by needs removes
     [ -s "$work/only" ] || return 0
     cut -f 1 "$work/left" | cat - "$work/names" >"$work/reported"
     while read -r name; do

@@ -24,7 +24,9 @@ is_installed() { # extended regular expression for names
 may_have_failed() { # extended regular expression for its address
     $view_lost || { [ -s "$work/dead" ] && sed 's/ (.*//' "$work/dead" | grep -q -E "$1"; }
 }
+lacks_repository=false
 lacks() { # name, sentence
+    lacks_repository=true
     caution repository_missing "$1" '' "$2"
 }
 # A later release that has updates is reported by stay_on_release.

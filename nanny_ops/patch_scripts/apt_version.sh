@@ -10,6 +10,7 @@ can_rate=true
 # security, and "candidate" for the one that apt chooses or "pinned" for the newest one that only the administrator's
 # preferences keep away. Suites that have a lower priority as a whole, such as backports, offer no updates; the
 # security suite of this release always does, and so does a vendor's repository for a package that no other one has.
+# The other suites of this release do for a package in --fixes, since a point release takes over the security updates.
 # The last field is "outranked" if the candidate has a higher priority.
 read_versions() { # true if $work/policy is current, where it exists
     { ${1:-false} && [ -s "$work/policy" ]; } || read_policy ||
@@ -24,7 +25,7 @@ read_versions() { # true if $work/policy is current, where it exists
         function close_package(    i, fixed, flag, kept, supplied) {
             fixed = name; sub(/:.*/, "", fixed); fixed = index(advised, "," fixed ",")
             if (!chosen) chosen = installed # a negative pin on all versions leaves no candidate
-            for (i = 1; i < chosen && !kept; i++) if (own_fix[i] || (weight[i] >= 500 && weight[i] >= weight[chosen])) kept = i
+            for (i = 1; i < chosen && !kept; i++) if (own_fix[i] || (fixed && own[i]) || (weight[i] >= 500 && weight[i] >= weight[chosen])) kept = i
             for (i = 1; i <= n; i++) if (official[i] || weight[i] > 100) supplied = 1
             if (!kept && !supplied && chosen == installed) kept = 1
             for (i = installed - 1; i > 0; i--) {
@@ -42,7 +43,7 @@ read_versions() { # true if $work/policy is current, where it exists
         files { next }
         $1 == "Candidate:" { candidate = $2; next }
         /^( \*\*\*|    ) [^ ]/ {
-            version[++n] = ($1 == "***" ? $2 : $1) ""; fix[n] = own_fix[n] = official[n] = weight[n] = 0
+            version[++n] = ($1 == "***" ? $2 : $1) ""; fix[n] = own_fix[n] = own[n] = official[n] = weight[n] = 0
             priority[n] = ($1 == "***" ? $3 : $2) + 0
             if ($1 == "***") installed = n
             if (version[n] == candidate "" && (!chosen || $1 == "***")) chosen = n
@@ -52,6 +53,7 @@ read_versions() { # true if $work/policy is current, where it exists
             line = about[source()]
             if (tolower(line) ~ /,[anl]=[^,]*-security,/) { fix[n] = 1; if (of_this_release(line)) own_fix[n] = 1 }
             if (line ~ /,o=(Debian|Ubuntu|Devuan|Raspbian)( Backports)?,/) official[n] = 1
+            if (line ~ /,o=(Debian|Ubuntu|Devuan|Raspbian),/ && line !~ /-(backports|proposed)/ && of_this_release(line)) own[n] = 1
             if ($1 + 0 > weight[n]) weight[n] = $1 + 0
         }
         END { close_package() }' "$work/policy" | awk -F '\t' '$2 "" != $3 ""' >"$work/versions"

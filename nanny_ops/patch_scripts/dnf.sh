@@ -34,6 +34,7 @@ lock_words='another copy is running|waiting for process with pid|failed to obtai
 . "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
+. "${0%/*}/unsupplied.sh"
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
@@ -179,11 +180,23 @@ list_advisories() {
     if dnf_ -q "$unfiltered" $advisories --all; then packages_in "$said"; fi >"$work/advised"
     [ -s "$work/advised" ] || has_security=false
 }
+# dnf remembers the repository of each package. Upgrades leave old libraries and kernels behind, which do not count.
+report_lost_sources() {
+    [ -z "$incomplete$disabled" ] || return 0
+    origin_format="%{name}$tab%{from_repo}"
+    if $five; then origin_format="$origin_format\\n"; fi
+    dnf_ -q "$unfiltered" repoquery --extras --qf "$origin_format" || { sources_unread && return; }
+    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { held[$1] = 1; next }
+        NF == 2 && $1 !~ /^(lib|kernel|gpg-pubkey$)/ { print $1, ($2 ~ /^([@<]|commandline$|$)/ || ($1 in held) ? "" : "lost") }
+    ' "$work/held" "$said" >"$work/unsupplied"
+    report_unsupplied "$work/unsupplied" 'dnf versionlock add PACKAGE'
+}
 list_updates() { # writes $work/available
     wanted=$exclusions exclusions=''
     list_offered
     keep_release /etc/yum.repos.d /etc/yum/vars/releasever /etc/dnf/vars/releasever
     list_advisories
+    report_lost_sources
     exclusions=$wanted
     require_advisories
     read_installed

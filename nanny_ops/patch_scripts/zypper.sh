@@ -34,6 +34,7 @@ lock_words='system management is locked'
 . "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
+. "${0%/*}/unsupplied.sh"
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
@@ -189,9 +190,22 @@ list_release_offers() { # package
     elements "$said" | awk -v OFS='\t' "$(attribute)"'/^<solvable / && attribute("repository") !~ /^(\(System Packages\)|@System)$/ {
         print attribute("edition"), attribute("repository") }' >"$work/release-offers"
 }
+# The history names the repository of each package. Upgrades leave old libraries and kernels behind, which do not count.
+report_lost_sources() {
+    [ -z "$incomplete" ] && [ ! -d "$work/repos" ] || return 0
+    zypper_ --no-refresh packages --orphaned || { sources_unread && return; }
+    for file in "$root"/var/log/zypp/history*; do
+        case $file in *.xz) xz -d -c "$file" ;; *.gz) gzip -d -c "$file" ;; *) cat "$file" ;; esac
+    done 2>/dev/null | awk -F '|' -v OFS='\t' 'FILENAME == ARGV[1] { held[$1] = 1; next }
+        FILENAME != ARGV[3] { if ($2 == "install" && $7 !~ /^_tmpRPMcache_|^$/) had[$3] = 1; next }
+        /^i/ && gsub(/ /, "") && $3 !~ /^(lib|kernel)/ { print $3, (($3 in had) && !($3 in held) ? "lost" : "") }
+    ' "$work/held" - "$said" >"$work/unsupplied"
+    report_unsupplied "$work/unsupplied" 'zypper addlock PACKAGE'
+}
 list_updates() { # writes $work/available
     list_offered
     keep_release /etc/zypp/repos.d /etc/zypp/vars.d/releasever
+    report_lost_sources
 
     # Which repositories publish patches at all.
     zypper_ --no-refresh patches

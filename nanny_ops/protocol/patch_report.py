@@ -70,6 +70,8 @@ class RemainingPackage:
     reason: Sentence = ""
     #: Whether it is a security update; null if that is unknown.
     security: bool | None = None
+    #: Of a security update that apt's preferences keep away: the file, or the name of the setting.
+    pinned_by: Name = ""
     #: Of one that apt keeps back: the packages whose updates it needs but does not get, and those it would remove.
     needs: Annotated[list[Name], MaxLen(MAX_OBSTACLES)] = field(default_factory=list)
     removes: Annotated[list[Name], MaxLen(MAX_OBSTACLES)] = field(default_factory=list)

@@ -13,10 +13,14 @@ MAX_REASON, MAX_QUOTED = 500, 120
 def explained(left: Sequence[RemainingPackage]) -> list[RemainingPackage]:
     """Return the packages that a run has left, with a reason for each whose obstacles its script has named."""
     by_name = {package.name: package for package in left}
-    return [replace(one, reason=_reason(one, by_name)) if one.needs or one.removes else one for one in left]
+    return [replace(one, reason=_reason(one, by_name)) for one in left]
 
 
 def _reason(package: RemainingPackage, left: Mapping[str, RemainingPackage]) -> str:
+    if package.pinned_by and package.why == "pinned":
+        return f"{package.pinned_by} keeps this version out."
+    if not (package.needs or package.removes):
+        return package.reason
     parts = [f"needs {name}, which {_state(left.get(name))}" for name in package.needs]
     if package.removes:
         parts.append(f"would remove {', '.join(package.removes)}, which requires --dist-upgrade")

@@ -211,7 +211,14 @@ def _left(notes: Notes, record: Record) -> None:
         needs, removes = (_text(record, key, NAME).split()[:MAX_OBSTACLES] for key in ("needs", "removes"))
         notes.left.append(
             RemainingPackage(
-                name=name, old_version=old, version=new, why=why, security=security, needs=needs, removes=removes
+                name=name,
+                old_version=old,
+                version=new,
+                why=why,
+                security=security,
+                pinned_by=_text(record, "pinned_by", NAME),
+                needs=needs,
+                removes=removes,
             )
         )
 

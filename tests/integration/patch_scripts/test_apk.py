@@ -1,5 +1,6 @@
 """The apk script under busybox ash and the other shells, on recorded words of apk: no Debian suite has the program."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -182,3 +183,18 @@ def test_the_medium_of_the_installer_is_no_repository(alpine, repositories, expe
     (alpine.root / "etc/apk/repositories").write_text(repositories)
     done = alpine.patch(["busybox", "ash"], "apk", "--dry-run")
     assert [caution.code for caution in read(done.stdout).cautions] == expected
+
+
+def test_software_that_no_repository_offers_has_lost_its_source_unless_it_came_from_a_file(alpine, tmp_path):
+    only_installed = "{} policy:\n  1.0-r0:\n    lib/apk/db/installed\n"
+    policy = (GOLDEN / "policy").read_text() + only_installed.format("shop") + only_installed.format("tool")
+    (tmp_path / "sources").write_text(policy)
+    answers = alpine.case / "answers"
+    answers.write_text(f"0 {os.path.relpath(tmp_path / 'sources', GOLDEN)} apk policy shop\n{answers.read_text()}")
+    (alpine.root / "etc/apk/world").write_text("curl\nshop\ntool><Q1abc=\nbuild-deps=20270101.120000\n")
+    cautions = read(alpine.patch(["dash"], "apk", "--dry-run").stdout).cautions
+    assert [(one.code, one.subject) for one in cautions] == [
+        ("repository_missing", "shop"),
+        ("not_checked", "tool (in no repository)"),
+    ]
+    assert not [call for call in alpine.calls if "build-deps" in call]

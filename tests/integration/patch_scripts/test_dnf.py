@@ -85,7 +85,7 @@ def test_mock_dnf_rejects_the_options_that_dnf5_rejects(recorded):
 def test_security_only_reports_other_updates_as_skipped(recorded):
     others = dict.fromkeys(("nanny-lib", "nanny-stuck", "nanny-web"), ("not_security", False))
     assert outcome(recorded.patch(["dash"], "dnf", "--dry-run", "--security-only")) == (0, {"nanny-tls": True}, others)
-    (query,) = [call for call in recorded.calls if "repoquery" in call]
+    (query,) = [call for call in recorded.calls if "repoquery --upgrades" in call]
     assert "%{name}\t%{arch}" in query, "dnf5 leaves a backslash and a t as they are"
 
 

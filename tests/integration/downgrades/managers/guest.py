@@ -176,6 +176,11 @@ class Guest:
             self.sh(_BUILD, f"/{_FOLDER}/x86_64")
         self._index()
 
+    def withdraw(self, *names: str) -> None:
+        """Remove packages from the repository."""
+        self._drop(*names)
+        self._index()
+
     def install(self, *installed: Package) -> None:
         """Publish packages, and install them as the admin would, with the base system."""
         base = Package("filesystem", 1, files={"/usr/share/filesystem": "base"})
