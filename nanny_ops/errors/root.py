@@ -1,7 +1,7 @@
 """The base class of all errors, and errors of settings."""
 
 from collections.abc import Mapping
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 
 class NannyError(Exception):
@@ -16,7 +16,14 @@ class NannyError(Exception):
         """Store a message for people and details for programs; the default message is the class's docstring."""
         self.message = message or (type(self).__doc__ or "").splitlines()[0]
         self.details: Mapping[str, Any] = details
+        #: What a page of the console says.
+        self.page_message = self.message
         super().__init__(self.message)
+
+    def on_pages(self, message: str) -> Self:
+        """Give the console its own message, since the usual one names options of the command line."""
+        self.page_message = message
+        return self
 
     @property
     def field(self) -> str:

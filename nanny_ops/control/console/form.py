@@ -1,7 +1,7 @@
 """Forms: validation, and the input of a refused form when its page is shown again."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any, TypeVar
@@ -9,10 +9,29 @@ from typing import Any, TypeVar
 from pydantic import TypeAdapter, ValidationError
 from starlette.datastructures import FormData
 
-from nanny_ops.control.http.problem import from_error
-from nanny_ops.errors import NannyError
+from nanny_ops.control.http.problem import from_validation
+from nanny_ops.errors import BadRequest, NannyError
 
 T = TypeVar("T")
+#: What to enter instead, by the type of pydantic's error; its own sentences are written for programmers.
+PROBLEMS = {
+    "missing": "enter a value.",
+    "string_too_short": "enter {min_length} or more characters.",
+    "string_too_long": "enter at most {max_length} characters.",
+    "too_short": "give {min_length} or more.",
+    "too_long": "give at most {max_length}.",
+    "string_pattern_mismatch": "the format is not valid; check the value for spaces and special characters.",
+    "greater_than": "enter a number above {gt}.",
+    "greater_than_equal": "enter {ge} or more.",
+    "less_than": "enter a number below {lt}.",
+    "less_than_equal": "enter at most {le}.",
+    "int_parsing": "enter a whole number.",
+    "int_from_float": "enter a whole number.",
+    "float_parsing": "enter a number.",
+    "finite_number": "enter a number.",
+    "time_parsing": "enter a time such as 02:00.",
+    "bool_parsing": "give true or false.",
+}
 
 
 def parse(record: type[T], values: Mapping[str, Any]) -> T:
@@ -21,8 +40,19 @@ def parse(record: type[T], values: Mapping[str, Any]) -> T:
     try:
         parsed: T = _adapter(kind).validate_python(values)
     except ValidationError as error:
-        raise from_error(error) from None
+        raise refusal(error.errors()) from None
     return parsed
+
+
+def refusal(errors: Iterable[Mapping[str, Any]]) -> BadRequest:
+    """Return pydantic's errors as one that says what to enter."""
+    return from_validation([{**item, "msg": _problem(item)} for item in errors])
+
+
+def _problem(item: Mapping[str, Any]) -> str:
+    if item["type"] in PROBLEMS:
+        return PROBLEMS[item["type"]].format_map(item.get("ctx", {}))
+    return str(item["ctx"]["error"] if item["type"] == "value_error" else item["msg"])
 
 
 @cache
@@ -36,14 +66,20 @@ class FormState:
 
     sent: FormData = field(default_factory=FormData)
     error: NannyError | None = None
-    _is_refused: bool = False
-    _sentence: str = ""
+    #: Whether ``sent`` is the query of a filter, whose fields are those outside all forms that are posted.
+    is_filter: bool = False
+    _key: str = ""
+    _label: str = ""
     _names: Counter[str] = field(default_factory=Counter)
 
     def begin(self, key: str) -> str:
         """Record which form is rendered from here on, and return its key."""
-        self._is_refused = bool(key) and self.sent.get("_form") == key
+        self._key = key
         return key
+
+    @property
+    def _is_refused(self) -> bool:
+        return self.sent.get("_form") == self._key if self._key else self.is_filter
 
     @property
     def needs_reason(self) -> bool:
@@ -67,12 +103,21 @@ class FormState:
         """Return the message if it is about this field."""
         if not self._is_refused or self.error is None:
             return ""
-        path, problem = self.error.field, self.error.problem
+        path = self.error.field
         if name not in (path, *path.split(".")):
             return ""
-        self._sentence = self._sentence or (f"{label}: {problem}" if problem != self.error.message else "")
-        return problem[:500]
+        self._label = self._label or label
+        return self.error.page_message.removeprefix(f"{path}: ")[:500]
 
     def sentence(self) -> str:
         """Return the message, with the label of its field in place of the name once that is rendered."""
-        return self._sentence or (self.error.message if self.error else "")
+        return sentence_of(self.error, self._label) if self.error else ""
+
+
+def sentence_of(error: NannyError, label: str = "") -> str:
+    """Return the message of an error for a page: with a label, or else words, in place of the path of its field."""
+    problem = error.page_message.removeprefix(f"{error.field}: ")
+    if problem == error.page_message:
+        return problem
+    name = next((part for part in reversed(error.field.split(".")) if not part.isdigit()), "value")
+    return f"{label or name.removesuffix('_id').replace('_', ' ').capitalize()}: {problem}"

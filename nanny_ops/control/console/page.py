@@ -5,29 +5,29 @@ from dataclasses import dataclass
 from datetime import datetime
 from http import HTTPStatus
 from typing import Annotated, Any
-from urllib.parse import unquote, urlencode
+from urllib.parse import quote, unquote, urlencode
 
 from fastapi import APIRouter, Depends, Request, Response
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import HTMLResponse, RedirectResponse
 from fastapi.routing import APIRoute
+from starlette.datastructures import FormData
 from starlette.types import Receive, Scope, Send
 
-from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console import freshness, navigation
+from nanny_ops.control.accounts.principal import Person, Role
+from nanny_ops.control.console import directory, freshness, navigation
 from nanny_ops.control.console import store as console_store
 from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.asset import HEADERS
-from nanny_ops.control.console.form import FormState, parse
+from nanny_ops.control.console.form import FormState, parse, refusal, sentence_of
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.admission import Handler, admitted
 from nanny_ops.control.http.caller import person
-from nanny_ops.control.http.problem import from_validation
 from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.state import State, state_of
-from nanny_ops.errors import BadRequest, LoginFailed, NannyError, Unauthorized, ValidationFailed
+from nanny_ops.errors import BadRequest, Forbidden, LoginFailed, NannyError, Unauthorized, ValidationFailed
 
 __all__ = ["ANSWER", "QUESTION", "TEAM_COOKIE", "AsVisit", "Visit", "make_router", "parse", "visit_of"]
 
@@ -51,6 +51,11 @@ class Visit:
     def render(self, template: str, /, **values: Any) -> HTMLResponse:
         """Return a page; its template also gets ``person`` and ``visit``."""
         return console_view.render(self.request, self.person, template, {"visit": self, **values})
+
+    def require(self, role: Role) -> None:
+        """Raise Forbidden unless the person has a role in some team, so that no form is filled in for nothing."""
+        if not self.person.teams_as(role):
+            raise Forbidden(f"This page needs the role '{role}'; ask an admin for it.")
 
     def redirect(self, url: str, notice: str = "") -> Response:
         """Go to a page, which shows the notice once."""
@@ -101,7 +106,7 @@ class _PageRoute(APIRoute):
                 await _prepare(request)
                 response = await _ask_first(request) or await _carry_out(request, endpoint)
             except RequestValidationError as error:
-                response = await _refuse(request, from_validation(list(error.errors())))
+                response = await _refuse(request, refusal(error.errors()))
             except NannyError as error:
                 response = await _refuse(request, error)
             finally:
@@ -165,11 +170,20 @@ async def _refuse(request: Request, error: NannyError) -> Response:
     if request.state.origin and (person is not None or request.scope["path"].startswith(browser.SIGN_IN_PAGE)):
         request.state.refused = FormState(await request.form(), error)
         return _FormRedisplay(request.state.origin)
+    if person is not None and isinstance(error, ValidationFailed) and _is_filtered_page(request):
+        request.state.refused = FormState(FormData(request.query_params.multi_items()), error, is_filter=True)
+        return _FormRedisplay(quote(request.scope["path"]))
     status = getattr(error, "operator_status", error.status)
     heading = HEADINGS.get(status) or HTTPStatus(status).phrase.capitalize()
-    values = {"heading": heading, "message": error.message, "status": status, "form_page": request.state.origin}
+    values = {"heading": heading, "message": sentence_of(error), "status": status, "form_page": request.state.origin}
     page = console_view.render(request, person, "error.html", values)
     return HTMLResponse(page.body, status, error.headers)
+
+
+def _is_filtered_page(request: Request) -> bool:
+    """Return whether a page was requested with a query; a download must not be delivered without its filter."""
+    listing = directory.LISTINGS.get(request.scope["endpoint"])
+    return request.method == "GET" and bool(request.query_params and listing and listing.manual)
 
 
 class _FormRedisplay(Response):

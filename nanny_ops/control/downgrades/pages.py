@@ -7,7 +7,7 @@ from fastapi import Form, Query, Response
 from pydantic import BaseModel, Field
 
 from nanny_ops.control.activity import order_history
-from nanny_ops.control.console import directory
+from nanny_ops.control.console import directory, terms
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import api as downgrade_api
@@ -22,6 +22,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest, SearchAnswer, TestResult
+from nanny_ops.protocol.order import Order
 
 router = make_router()
 
@@ -103,10 +104,18 @@ async def show_downgrade(visit: AsVisit, order_id: str) -> Response:
             "run": run,
             "is_search": is_search,
             "team_id": order.team_id,
-            "steps": order_history.with_names(tx, own),
+            "steps": [(_label(row.order, is_search=is_search), row) for row in order_history.with_names(tx, own)],
         }
 
     return visit.render("downgrade.html", **await visit.control.database.read(read))
+
+
+def _label(order: Order, *, is_search: bool) -> str:
+    """Return what a task of a downgrade or a search does, with the updates that it changes."""
+    if not (step := order.spec.get("downgrade")):
+        return "Test" if is_search and order.spec.get("mode") == "dry-run" else terms.order_label(order)
+    changes = (("Downgrade", step.get("packages")), ("Reinstallation", step.get("restore")))
+    return "; ".join(f"{verb} of {terms.names(names)}" for verb, names in changes if names) or terms.order_label(order)
 
 
 @router.post("/downgrades/{order_id}/answer")
@@ -123,7 +132,7 @@ async def _plan(visit: Visit, target: dict[str, Any], choice: Choice) -> Downgra
     async def show(fields: dict[str, Any]) -> DowngradePlan:
         request = parse(DowngradeRequest, target | fields)
         return await visit.control.database.read(
-            lambda tx: downgrade_plan.show(tx, visit.person, request, visit.control.settings, visit.now)
+            lambda tx: downgrade_plan.show(tx, visit.person, request, visit.control.settings, visit.now, for_page=True)
         )
 
     try:

@@ -17,6 +17,7 @@ from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.support.validators import tags
+from nanny_ops.protocol.text.clock import EPOCH
 
 UNKNOWN = "unknown"
 Updates = Literal["", "security", "pending", "up_to_date", "left_alone", "unknown", "reboot"]
@@ -78,7 +79,8 @@ class GuestQuery:
     distribution: str = ""
     status: str = ""
     updates: Updates = ""
-    sort: Literal["", "name", "node", "status", "updates"] = ""
+    sort: Literal["", "name", "node", "status", "updates", "patched"] = ""
+    reverse: bool = False
     group: Literal["", "node"] = ""
 
     @property
@@ -208,14 +210,21 @@ def _distribution(guest: GuestSummary) -> str:
     return "windows" if guest.ostype.startswith("w") else UNKNOWN
 
 
-def find(entries: Sequence[Entry], query: GuestQuery) -> list[Entry]:
-    """Return the guests that match; unless another sort order is given, an exact name or VMID comes first."""
+def find(entries: Sequence[Entry], query: GuestQuery, patched_at: Mapping[str, datetime] | None = None) -> list[Entry]:
+    """Return the guests that match; unless another sort order is given, an exact name or VMID comes first.
+
+    The order by the last patch needs ``patched_at``, and begins with the guests that were never patched.
+    """
     found = [entry for entry in entries if _passes(entry, query)]
     if words := set(query.q.casefold().split()):
         found = [entry for entry in found if all(map(_text(entry).__contains__, words))]
         found.sort(key=lambda entry: words.isdisjoint((entry.guest.name.casefold(), str(entry.guest.vmid))))
-    if query.sort:
+    if query.sort == "patched":
+        found.sort(key=lambda entry: (patched_at or {}).get(entry.guest.id, EPOCH))
+    elif query.sort:
         found.sort(key=SORT_KEYS[query.sort])
+    if query.reverse:
+        found.reverse()
     return sorted(found, key=lambda entry: entry.home) if query.group else found
 
 

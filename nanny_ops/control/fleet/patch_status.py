@@ -43,7 +43,7 @@ NAMED = 10
 NONE_PENDING = Pending(0, 0, 0)
 AnyGuest = proxmox_store.Guest | selection_store.GuestSummary | selection_store.ListedGuest
 NEVER = "No update check has run yet."
-REVOKED = "The agent that checked it last, on {}, was revoked; start a dry run with another one."
+REVOKED = "The agent that checked it last, on {}, was revoked; the next check needs a new agent on its node."
 SILENT = "The agent that checked it last, on {}, is not responding."
 UNREPORTED = "No agent reports it now."
 

@@ -42,11 +42,16 @@ def require_allowed(tx: Tx, order: StoredOrder, now: datetime) -> None:
     if undoes and (order.spec.emergency or (machine and condition.at(tx, machine.place).needs_attention)):
         return
     if paused:
-        raise Conflict(f"{paused} {HOW_TO_OVERRIDE}" if undoes else paused, forbidden_by="pause", may_override=undoes)
+        raise _overridable(paused, "pause") if undoes else Conflict(paused, forbidden_by="pause", may_override=False)
     if machine is None or order.spec.emergency:
         return
     if reason := guest_windows.why_closed(allowances(fleet, machine, order.kind), now):
-        raise Conflict(f"{reason} {HOW_TO_OVERRIDE}", forbidden_by="window", may_override=True)
+        raise _overridable(reason, "window")
+
+
+def _overridable(reason: str, forbidden_by: str) -> Conflict:
+    error = Conflict(f"{reason} {HOW_TO_OVERRIDE}", forbidden_by=forbidden_by, may_override=True)
+    return error.on_pages(f"{reason} To go ahead now, give a reason under “Emergency”.")
 
 
 def withdraw(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:

@@ -46,6 +46,7 @@ async def show_notifications(visit: AsVisit, paging: Paging) -> Response:
 @directory.page("New notification", MANUAL, role="admin")
 async def show_new_notification(visit: AsVisit, by: Literal["mail", "url", "heartbeat"] = "mail") -> Response:
     """Show the form for a new target."""
+    visit.require("admin")
     account = MailAccount(recipients=visit.person.email, server="")
     return visit.render("notification_new.html", by=by, account=account, rules=RULES)
 

@@ -241,7 +241,7 @@ def _expiry(text: str, now: datetime) -> datetime | None:
     except ValidationFailed as error:
         raise ValidationFailed(f"expires_at: {error.message}", field="expires_at") from None
     if at <= now:
-        raise ValidationFailed("expires_at must be in the future.", field="expires_at")
+        raise ValidationFailed("expires_at: must be in the future.", field="expires_at")
     return at
 
 

@@ -7,8 +7,10 @@ from fastapi import Form, Response
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.rollouts.state import has_report
 from nanny_ops.protocol.rollout import PlanApprovalRequest, RolloutAction, RolloutState, TargetState
 
 router = make_router()
@@ -53,7 +55,9 @@ async def show_rollout(
         if "patch" in target.orders and not is_only_checked:
             return visit.redirect(f"/console/orders/{target.orders['patch']}")
         return visit.render("rollout_waiting.html", rollout=rollout, target=target)
-    return visit.render("rollout.html", rollout=rollout, listed=listed, state=state, chosen=ring)
+    order = await visit.control.database.read(lambda tx: order_service.get(tx, visit.person, rollout.id))
+    values = {"listed": listed, "state": state, "chosen": ring, "has_report": has_report(order)}
+    return visit.render("rollout.html", rollout=rollout, **values)
 
 
 @router.get("/rollouts/{rollout_id}/plan")

@@ -40,6 +40,12 @@ def request_of(order: StoredOrder) -> RolloutRequest:
     return order.request_as(RolloutRequest)
 
 
+def has_report(order: StoredOrder) -> bool:
+    """Return whether an order is a rollout that has installed updates, or tried to, and has ended."""
+    has_run = order.kind == "rollout" and order.started_at is not None and order.finished_at is not None
+    return has_run and request_of(order).policy.mode == "apply"
+
+
 def to_repair(tx: Tx, order: StoredOrder) -> list[str]:
     """Return the names of the targets that a rollout has left broken, also by an earlier patch."""
     return [target.name for target in _broken_targets(tx, order)]

@@ -173,7 +173,8 @@ def run_now(tx: Tx, person: Person, key: str, request: ScheduleRunRequest, now: 
         raise Conflict(f"The schedule '{schedule.name}' is running; wait for {run.order_id or 'its tasks'} to end.")
     blackout = occurrence.load(tx, schedule.window_id).find_blackout(span.start, span.end)
     if blackout is not None and not request.force:
-        raise Conflict(f"{blackout.reason} Force the run (--force) to start it anyway.")
+        error = Conflict(f"{blackout.reason} Force the run (--force) to start it anyway.")
+        raise error.on_pages(f"{blackout.reason} To start it anyway, tick “Force during a blackout” on its page.")
     manual = replace(schedule_run.new_run(schedule, span, "open"), occurrence=None)
     schedule = schedule_run.open_run(tx, schedule, manual, now)
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and run.state != "open":

@@ -110,6 +110,7 @@ def control_plane(home: Path, port: int, settings: Mapping[str, str]) -> Iterato
     # The demo checks the guests and nodes itself.
     environ = isolated(os.environ, home) | {"NANNY_SURVEY_HOURS": "0", **settings}
     environ["NANNY_DATA_DIR"] = str(home / "control")
+    environ.setdefault("NANNY_PACKAGE_DIR", str(_example_package(home / "packages")))
     secret = home / "password"
     secret.write_text(password + "\n")
     with nursery(home) as children:
@@ -127,6 +128,13 @@ def control_plane(home: Path, port: int, settings: Mapping[str, str]) -> Iterato
                 yield Stage(home, url, http, token, password, children)
             except httpx.HTTPError as error:
                 raise MachineError(server.failure(f"has failed a request: {error}")) from error
+
+
+def _example_package(folder: Path) -> Path:
+    """Let the console show a join command. No real node has this architecture, so the command changes nothing."""
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "nanny-agent_0_demo.deb").touch()
+    return folder
 
 
 @contextlib.contextmanager

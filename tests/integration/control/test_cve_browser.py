@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 from nanny_ops.protocol.text.clock import now
 from tests.fakes import advisory_feeds as feeds
 from tests.fakes.advisory_feeds import fixed, unfixed
-from tests.support.console import OpenConsole, check_page
+from tests.support.console import PHONE, OpenConsole, check_page
 from tests.support.served_app import serve_app
 from tests.support.waiting import until
 from tests.unit.control.advisories.site import A, B, C, CveSite, D, package, put_packages
@@ -30,6 +30,8 @@ def test_cve_risk_can_be_accepted_from_the_list(tmp_path: Path, open_console: Op
         page = open_console(plane.url)
         page.goto("/console/cves")
         check_page(page, "cves")
+        page.set_viewport_size(PHONE)
+        expect(page.get_by_role("row", name=A).get_by_text("fix available")).to_be_in_viewport(ratio=0.99)
         page.get_by_role("link", name=A).click()
         expect(page.get_by_role("row", name="g100")).to_contain_text("fix available")
         page.get_by_label("Reason").fill("<img src=x> is firewalled")

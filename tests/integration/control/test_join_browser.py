@@ -28,22 +28,29 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
         server.stop()
 
 
-def test_limited_agent_page_offers_a_copyable_join_command(plane: Server, open_console: OpenConsole) -> None:
+def limited_agent(plane: Server, hostname: str, **fields: str) -> str:
+    """Return the page of an agent that has no token for Proxmox VE."""
     with sign_in(plane, "admin") as admin:
-        agent = enrol_by(plane, admin, "pve1")
+        agent = enrol_by(plane, admin, hostname, **fields)
     with agent.client as client:
         reading = {**METRICS, "agent_id": agent.id, "timestamp": stamp(now())}
         client.post("/api/agent", json=reading).raise_for_status()
         client.post("/api/agent-policy", json={"proxmox_error": "There is no API token."}).raise_for_status()
+    return f"/console/agents/{agent.id}"
+
+
+def test_limited_agent_page_offers_a_copyable_join_command(plane: Server, open_console: OpenConsole) -> None:
     page = open_console(plane.url, email("operator"), PASSWORD)
     page.context.grant_permissions(["clipboard-read", "clipboard-write"])
-    page.goto(f"/console/agents/{agent.id}")
+    page.goto(limited_agent(plane, "pve1"))
     expect(page.locator("#agent-status")).to_contain_text("limited")
     check_page(page, "agent-limited")
     expect(page.locator("#problems-1")).to_contain_text("nanny-agent join")
-    page.goto("/console/join")
+    page.goto(limited_agent(plane, "pve2", version="0.8.0"))  # an outdated agent cannot repair itself
+    page.locator("#problems-1").get_by_role("link", name="join command").click()
     page.get_by_label("What the node allows").select_option("guests")
     check_page(page, "join")
+    tokens = page.request.get("/api/enrollment-tokens").json()["total"]
     page.get_by_role("button", name="Show the join command").click()
     page.get_by_role("button", name="Copy the command").click()
     expect(page.get_by_role("button", name="Copied")).to_be_visible()
@@ -52,6 +59,9 @@ def test_limited_agent_page_offers_a_copyable_join_command(plane: Server, open_c
     assert line.endswith(" --allow guests --cluster")
     assert "\n" not in line
     check_page(page, "join-line")
+    page.reload()
+    expect(page.get_by_role("alert")).to_contain_text("already sent")
+    assert page.request.get("/api/enrollment-tokens").json()["total"] == tokens + 1
 
 
 @pytest.mark.parametrize("is_local", [False, True])

@@ -17,7 +17,7 @@ from functools import lru_cache, partial
 from operator import itemgetter
 from typing import Any
 
-from sqlalchemy import ColumnElement, String, func, insert, inspect, select, true, update
+from sqlalchemy import ColumnElement, String, func, insert, inspect, or_, select, true, update
 
 from nanny_ops.control.db.audit_actor import Caller
 from nanny_ops.control.db.database import Tx
@@ -85,22 +85,29 @@ class Filter:
     object: str = ""
     since: datetime | None = None
     until: datetime | None = None
+    #: Match parts of the values in any case, and find an object by the names in an entry's details too.
+    is_partial: bool = False
 
     def where(self) -> ColumnElement[bool]:
         """Return the condition."""
         found: ColumnElement[bool] = true()
         if self.teams is not None:
             found &= audit.c.team_id.in_(self.teams)
-        for name in ("action", "object"):
-            if getattr(self, name):
-                found &= audit.c[name] == getattr(self, name)
+        if self.action:
+            found &= self._matches(self.action, "action")
+        if self.object:
+            found &= self._matches(self.object, "object", *(["detail"] if self.is_partial else []))
         if self.actor:
-            found &= (audit.c.actor == self.actor) | (audit.c.name == self.actor)
+            found &= self._matches(self.actor, "actor", "name")
         if self.since is not None:
             found &= audit.c.at >= micros(self.since)
         if self.until is not None:
             found &= audit.c.at < micros(self.until)
         return found
+
+    def _matches(self, text: str, *names: str) -> ColumnElement[bool]:
+        columns = [audit.c[name] for name in names]
+        return or_(*(one.icontains(text, autoescape=True) if self.is_partial else one == text for one in columns))
 
 
 def append(tx: Tx, at: datetime, action: str, resource: str, team_id: str, detail: dict[str, Any]) -> None:

@@ -15,8 +15,9 @@ from nanny_ops.control.http.caller import AsAgent, AsAnyone, AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.orders import breaker
+from nanny_ops.control.orders import breaker, lifecycle
 from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.agents import agent as wire
 from nanny_ops.protocol.agents.agent import AgentDetail
@@ -80,10 +81,17 @@ async def get_agent(agent_id: str, person: AsPerson, control: Control) -> AgentD
 
 @router.post("/api/agents/{agent_id}/revoke", responses=UNKNOWN)
 async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
-    """Revoke an agent: all its tokens get status 403 and its streams are closed."""
-    found = await control.database.write(
-        lambda tx: _shown(tx, [agent_decision.revoke(tx, person, agent_id, control.clock())], control)
-    )
+    """Revoke an agent: all its tokens get status 403, its streams are closed and its investigations cancelled."""
+
+    def revoke(tx: Tx) -> list[wire.Agent]:
+        agent = agent_decision.revoke(tx, person, agent_id, control.clock())
+        # Other tasks may still be changing a guest, so they keep it locked until they expire.
+        for order in order_store.open_of(tx, agent.id):
+            if order.kind == "investigation":
+                lifecycle.cancel(tx, order, "Its agent was revoked.", control.clock())
+        return _shown(tx, [agent], control)
+
+    found = await control.database.write(revoke)
     control.sessions.forget(agent_id)
     control.streams.close_owner(agent_id)  # also those that are not subscribed yet
     return found[0]

@@ -37,11 +37,9 @@ def start(
     descriptions = failures.reported(tx, machine)
     reported = list(descriptions)
     if not (reported or request.has_own_test):
-        raise Conflict(
-            f"No failure is reported on {machine.name}, so the search needs a test from you. "
-            "Add --probe (probes) with a probe that fails, --run with a command, or --ask (ask) to test by hand.",
-            refusal="no_symptom",
-        )
+        reason = f"No failure is reported on {machine.name}, so the search needs a test from you."
+        how = "Add --probe (probes) with a probe that fails, --run with a command, or --ask (ask) to test by hand."
+        raise Conflict(f"{reason} {how}", refusal="no_symptom").on_pages(reason)
     scope = _scope(tx, machine, request, {one.source for one in chosen}, now)
     candidates = [one for one in machine.updates if one.source in scope.tried]
     needs: dict[str, set[str]] = {}
@@ -200,5 +198,5 @@ def _test(tx: Tx, machine: Machine, spec: DowngradeSpec) -> str:
     return (
         f"The test is the reported failure: {next(iter(failures.reported(tx, machine).values()), '')} "
         f"If nanny-ops cannot repeat it, each step waits up to {failures.PATIENCE // _MINUTE} minutes for a client "
-        "or a job. Repeat the action that failed meanwhile, or supply a test with --probe, --run or --ask."
+        "or a job. Repeat the action that failed meanwhile, or start the search with your own test."
     )

@@ -19,7 +19,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet, guest_search, missing_agent, snapshot
 from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
-from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.fleet.store import guest_search_store, proxmox_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.guest_state import attempt, held
 from nanny_ops.control.http.page import Paging
@@ -49,12 +49,20 @@ async def all_guests(visit: Visit, *, rated: bool = True) -> list[Entry]:
     return await shared_read.read(visit, name, lambda tx: guest_search.load(tx, visit.person, visit.now, rated=rated))
 
 
+async def _find(visit: Visit, entries: Sequence[Entry], query: GuestQuery) -> list[Entry]:
+    if query.sort != "patched":
+        return guest_search.find(entries, query)
+    ids = [entry.guest.id for entry in entries]
+    patched_at = await visit.control.database.read(lambda tx: guest_search_store.last_patches(tx, ids))
+    return guest_search.find(entries, query, patched_at)
+
+
 @router.get("")
 @directory.page("Guests", "fleet#in-the-console", also="containers virtual machines")
 async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response:
     """Show a page of the guests that match."""
     entries = await all_guests(visit, rated=query.needs_updates)
-    found = guest_search.find(entries, query)
+    found = await _find(visit, entries, query)
     shown = found[paging.offset : paging.offset + paging.limit]
 
     def read(tx: Tx) -> dict[str, Any]:
@@ -89,7 +97,7 @@ def columns_of(tx: Tx, shown: Sequence[Entry], settings: Settings, now: datetime
 @directory.action("Export guests", "/console/guests", role="viewer", also="download csv")
 async def download_guests(visit: AsVisit, query: Wanted) -> Response:
     """Download all guests that match."""
-    found = guest_search.find(await all_guests(visit), query)
+    found = await _find(visit, await all_guests(visit), query)
     care = await visit.control.database.read(lambda tx: guest_search.care_of(tx, found))
     return csv_file("guests", COLUMNS, (_row(entry, care[entry.guest.id]) for entry in found))
 

@@ -13,6 +13,7 @@ from nanny_ops.control.console.download import csv_file
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.console.view import zone_of
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api import order as order_api
@@ -23,7 +24,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.release_upgrades import api as release_upgrade_api
 from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.rollouts import target_record
-from nanny_ops.control.rollouts.state import request_of
+from nanny_ops.control.rollouts.state import has_report, request_of
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.reboot import RebootRequest
@@ -137,12 +138,22 @@ def _of_parent(tx: Tx, order: StoredOrder) -> dict[str, object]:
     """Return whether an order belongs to a patch by hand or to a dry run with a review page, and its run's report."""
     parent = order_store.find(tx, order.parent_id) if order.parent_id else None
     request = request_of(parent) if parent is not None and parent.kind == "rollout" else None
-    has_report = bool(parent and parent.finished_at and request and request.policy.mode == "apply")
+    run = parent or _run_undone_by(tx, order)
     return {
         "is_by_hand": bool(request and request.by_hand),
         "is_reviewed": bool(request and request.is_reviewed),
-        "report_id": order.parent_id if has_report else "",
+        "report_id": run.id if run and has_report(run) else "",
     }
+
+
+def _run_undone_by(tx: Tx, order: StoredOrder) -> StoredOrder | None:
+    """Return the run that made the snapshot to which an admin's rollback returns."""
+    if order.kind != "rollback":
+        return None
+    wanted = snapshot_store.Filter(vmid=order.vmid, name=order.request["snapshot"], kind="snapshot")
+    rows, _ = snapshot_store.page(tx, [order.team_id], wanted, 1, 0)
+    patch = order_store.find(tx, rows[0].operation_id) if rows and rows[0].operation_id else None
+    return order_store.find(tx, patch.parent_id) if patch and patch.parent_id else None
 
 
 @router.get("/orders/{order_id}/packages.csv")

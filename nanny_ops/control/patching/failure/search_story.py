@@ -1,4 +1,4 @@
-"""What a search for the faulty update changes in the story of its target."""
+"""What a search for the faulty update, or a running downgrade, changes in the story of its target."""
 
 from dataclasses import replace
 
@@ -27,6 +27,17 @@ def while_running(story: Story | None, search: RunningSearch, own: FailureHistor
         action=action,
     )
     return replace(story.with_record(record), way_back="", is_brief=False, search_id=search.id)
+
+
+def while_downgrading(story: Story, order_id: str) -> Story:
+    """Return a story without its verdict, which only the last check of the downgrade can give."""
+    record = story.as_record().only("failure", "log", "cause", "held", "data_loss", "kept_state", "recovery")
+    record = record.replacing(
+        "downgrade is running",
+        repair="a downgrade is running, and its result is not known yet",
+        action=f"to follow the downgrade, run 'nanny-ops task watch {order_id}'",
+    )
+    return replace(story.with_record(record), way_back="", is_brief=False)
 
 
 def with_failed_test(story: Story | None, test: FailedTest) -> Story:

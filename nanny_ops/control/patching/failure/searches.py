@@ -125,7 +125,7 @@ def in_progress(tx: Tx, team_id: str) -> dict[TargetId, RunningSearch]:
 
     def read() -> dict[TargetId, RunningSearch]:
         found = {}
-        for order in order_store.open_of_kind(tx, team_id, PARENT_KIND):
+        for order in _open(tx, team_id):
             if (spec := order.request_as(_Spec)).search:
                 state = order.result_as(_Result).search or _State()
                 versions = frozenset((one.name, one.version) for update in state.candidates for one in update.packages)
@@ -133,6 +133,16 @@ def in_progress(tx: Tx, team_id: str) -> dict[TargetId, RunningSearch]:
         return found
 
     return tx.found(("running searches", team_id), read)
+
+
+def running_downgrades(tx: Tx, team_id: str) -> dict[TargetId, str]:
+    """Return the IDs of a team's running downgrades that are no searches, by their targets."""
+    specs = {order.id: order.request_as(_Spec) for order in _open(tx, team_id)}
+    return {spec.place: key for key, spec in specs.items() if not spec.search}
+
+
+def _open(tx: Tx, team_id: str) -> list[order_store.StoredOrder]:
+    return tx.found(("open downgrades", team_id), lambda: order_store.open_of_kind(tx, team_id, PARENT_KIND))
 
 
 def last(tx: Tx, team_id: str) -> dict[TargetId, Search]:

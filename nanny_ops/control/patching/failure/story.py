@@ -176,7 +176,7 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[TargetId, FailureHist
         tx, team_id, [place for place, own in histories.items() if own.damage or own.first_symptom]
     )
     suspects = Suspects.of_team(tx, team_id) if any(own.held for own in histories.values()) else None
-    found, running = {}, searches.in_progress(tx, team_id)
+    found, running, downgrades = {}, searches.in_progress(tx, team_id), searches.running_downgrades(tx, team_id)
     for place, own in histories.items():
         if not own.is_open and place not in running:
             found[place] = SOUND
@@ -187,6 +187,9 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[TargetId, FailureHist
         if search := running.get(place):
             lasting = held_versions.held(own, [one for one in held if one not in search.versions])
             story = search_story.while_running(told.story, search, own, lasting)
+            told = replace(told, story=story, offer=downgrade_offer.Offer())
+        elif told.story and place in downgrades:
+            story = search_story.while_downgrading(told.story, downgrades[place])
             told = replace(told, story=story, offer=downgrade_offer.Offer())
         elif test := own.current_failed_test:
             told = replace(told, story=search_story.with_failed_test(told.story, test))

@@ -17,6 +17,7 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.gate.interruption import HOW_TO_OVERRIDE
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.rollouts import api as rollout_api
@@ -104,6 +105,7 @@ async def _show(visit: Visit, guests: Guests, choice: Choice) -> Response:
         obstacle = rollout_plan.left_out_reason(error) if len(guests) == 1 else error.problem
         exclusion = left_alone.exclusion_of(guests[0], visit.now) if len(guests) == 1 else None
         is_closed = len(guests) == 1 and error.details.get("left_out", {}).get("why") == "window"
+        obstacle = obstacle.removesuffix(HOW_TO_OVERRIDE) if is_closed else obstacle  # the page has a form for that
         values = {"obstacle": obstacle, "exclusion": exclusion, "is_closed": is_closed}
         return visit.render("guest_patch.html", guests=guests, plan=None, **values)
     described = plan_words.describe(plan)

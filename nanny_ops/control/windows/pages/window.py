@@ -40,6 +40,7 @@ async def list_windows(visit: AsVisit, paging: Paging) -> Response:
 @directory.page("New window", "schedules#windows-and-blackouts", role="operator")
 async def show_new_window(visit: AsVisit) -> Response:
     """Show the empty form."""
+    visit.require("operator")
     return await _render(visit, None, sent_before(visit))
 
 
