@@ -14,7 +14,7 @@ from nanny_ops.control.fleet import fleet, patch_status
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package, status_update
+from nanny_ops.control.patching import kept_back, package, status_update
 from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.patch import PackageChange
@@ -130,6 +130,15 @@ def test_target_with_a_fault_in_its_sources_is_unknown_until_a_scan_finds_no_fau
     assert results.rows()["web1"].why == fault.text
     results.end(outcome="nothing_to_do", report=PatchReport())
     assert results.rows()["web1"].state == "up_to_date"
+
+
+def test_security_update_that_apt_s_preferences_keep_out_is_pending_with_their_file(results: Results) -> None:
+    versions = {"old_version": "1", "version": "2", "security": True}
+    fix = RemainingPackage(name="openssl", why="pinned", pinned_by="/etc/apt/preferences.d/tls", **versions)
+    results.end(outcome="nothing_to_do", report=PatchReport(left=kept_back.explained([fix])))
+    row = results.rows()["web1"]
+    assert (row.state, row.security) == ("pending", 1)
+    assert "openssl (pinned in the package manager: /etc/apt/preferences.d/tls keeps this version out)" in row.why
 
 
 @pytest.mark.rows("F17")
