@@ -8,7 +8,7 @@
 report_unsupplied() { # file, command that holds a package, sentence on the likely cause or nothing
     lost_names=$(awk -F '\t' '$2 == "lost" { print $1 }' "$1" | some_names)
     [ -z "$lost_names" ] || caution repository_missing "$lost_names" '' \
-        "No enabled repository has updates for $lost_names any more.${3:+ $3} Enable the repository again, or remove the software. To keep a package without updates, run '$2'."
+        "No enabled repository offers updates for $lost_names.${3:+ $3} Enable the repository again, or remove the software. To keep a package without updates, run '$2'."
     # An updater has its own line in the report.
     own_names=$(awk -F '\t' '$2 != "lost" { print $1 }' "$1" | while read -r name; do
         grep -q -s -w -F -e "$name" "$root"/etc/nanny-ops/update.d/* || echo "$name"
