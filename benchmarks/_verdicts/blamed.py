@@ -4,7 +4,8 @@ import re
 import shlex
 
 _NAME = r"[a-z0-9][^\s,()]*"
-_VERSION = r"[^\s,]*\d[^\s,]*"
+#: Only its first digit can match ``\d``; otherwise a list of versions would match in exponentially many ways.
+_VERSION = r"[^\s,\d]*\d[^\s,]*"
 _AND = r"(?:, and |, | and )"
 _UPDATES = rf"{_NAME}(?: {_VERSION})?(?:{_AND}{_NAME} {_VERSION})*"
 _LIKELY_SUSPECT = r"\((?:very )?likely[^)]*\)"

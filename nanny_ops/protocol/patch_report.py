@@ -244,6 +244,8 @@ class Watch:
     unasked_applications: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: The services that it has restarted, since a function was lost.
     restarted: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    #: The services whose main process changed without a reboot, whoever restarted them.
+    new_processes: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
     def facts(self) -> dict[str, str]:
         """Return what it has proven, for a list of fields."""

@@ -121,6 +121,8 @@ class Regression:
     #: Such as ``export.service`` or ``GET /notes/``; and the service or job behind it, empty if that is unknown.
     subject: Name
     service: Name = ""
+    #: If the subject stands for several routes, as ``GET /...`` does: the request that failed last.
+    example: Name = ""
     state: Word = FAILS
     #: The patch of its cause or closest update, or else the last one before the symptom began, or else the first.
     patch_id: Name = ""

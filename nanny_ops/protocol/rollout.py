@@ -239,6 +239,8 @@ class PlannedTarget:
     #: Why the target may be without protection, and what else may keep it from being patched or rebooted.
     protection_gap: str = ""
     warning: str = ""
+    #: Whether it would get a snapshot if its node allowed that in spite of bind mounts.
+    needs_bind_snapshots: bool = False
     estimate_seconds: int
     estimate_source: Literal["history", "default"]
     #: The gap by the guest's disks and backups alone, if the plan's hash covers that instead of ``protection_gap``. The

@@ -115,6 +115,8 @@ class Schedule(ScheduleRequest):
     preview: list[str] | None = None
     #: The lines of ``preview`` that are specific to it, without the usual snapshot, health check and rollback.
     brief: list[str] | None = None
+    #: The lines of ``preview`` that need attention, such as guests without protection.
+    alarms: list[str] | None = None
     #: When it starts, in words such as ``every Saturday at 02:00``.
     rhythm: str = ""
     #: The start rule and the length of a window that was added with the schedule; empty and 0 for any other.

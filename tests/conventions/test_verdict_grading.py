@@ -118,6 +118,10 @@ def test_an_update_is_blamed_if_it_is_called_likely_or_the_cause_or_is_offered_b
     assert blamed.updates(text) == set(names.split())
 
 
+def test_a_long_list_of_versions_that_blames_nothing_is_read_at_once() -> None:
+    assert blamed.updates(", ".join(f"lib{number} 3.0.15-1~deb12u1" for number in range(40))) == set()
+
+
 def test_the_outlook_of_a_story_names_the_holds() -> None:
     outlook = "Meanwhile, other guests and hosts do not get at 3. Other guests and hosts skip cron 3, curl 7 once."
     assert blamed.held(outlook) == {"at", "cron", "curl"}

@@ -14,7 +14,7 @@ from nanny_ops.control.orders.label import ORDER_LABELS as ORDER_LABELS
 from nanny_ops.control.orders.label import order_label as order_label
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.windows import rhythm
-from nanny_ops.protocol.logic import remedy, schedule_words, target_key
+from nanny_ops.protocol.logic import plan_words, remedy, schedule_words, target_key
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.readiness import state_text
@@ -43,6 +43,7 @@ PROTECTIONS = {
     "none": "No snapshot, no rollback",
 }
 NO_PROTECTION = remedy.NO_PROTECTION
+alarms_of_plan = plan_words.alarms
 REBOOTS = {"never": "No reboot", "if-required": "Reboot if required", "always": "Always reboot"}
 #: What a maintenance may do to guests; the reasons of a plan name each by its option of the command line.
 ALLOWANCES = {

@@ -31,31 +31,40 @@ class Shortfall(NamedTuple):
     may_pass: bool = False
 
 
+class Hindrance(NamedTuple):
+    """What keeps a guest from moving, as in "has local disks"; ``cause`` is empty if nothing does."""
+
+    cause: str
+    #: How to remove the snapshots in its way, and the options that it needs.
+    removal: str = ""
+    options: str = ""
+
+
 def obstacle(
     guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool, is_removable: bool = False
-) -> tuple[str, str]:
-    """Return why a guest may move to no node, as in "has local disks", and what would help; both may be empty.
+) -> Hindrance:
+    """Return why a guest may move to no node, and what would help.
 
     ``is_removable`` says that all snapshots in its way are such as the option ``remove_snapshots`` removes.
     """
     if standalone:
-        return "has no other node", ""
+        return Hindrance("has no other node")
     if refusal := next(_refusals(guest), ""):
-        return refusal, ""
-    causes, flags, remedies = list[str](), list[str](), list[str]()
+        return Hindrance(refusal)
+    causes, flags, removal = list[str](), list[str](), ""
     names = snapshots_in_the_way(guest)
     if names and not (is_removable and options.remove_snapshots):
         listed = ", ".join(names[:NAMED]) + (", ..." if len(names) > NAMED else "")
         causes.append(f"has snapshots on local disks ({listed})")
         automatic = " (with --remove-snapshots, a maintenance or its schedule does that)" if is_removable else ""
-        remedies.append(_removal(guest, names) + automatic)
+        removal = _removal(guest, names) + automatic
     if guest.kind == "lxc" and not options.restart_containers:
         causes.append("can only be migrated with a restart")
         flags.append("--restart-containers")
     if (local := local_disks(guest)) and not options.with_local_disks:
         causes.append(f"has local disks ({', '.join(disk.volume for disk in local)})")
         flags.append("--with-local-disks")
-    return " and ".join(causes), " and ".join([*remedies, *([f"use {' '.join(flags)}"] if flags else [])])
+    return Hindrance(" and ".join(causes), removal, " ".join(flags))
 
 
 def snapshots_in_the_way(guest: DrainGuest) -> list[str]:

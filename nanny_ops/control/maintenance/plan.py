@@ -4,6 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.maintenance.obstacle import (
+    Hindrance,
     Shortfall,
     describe_failure,
     free_memory,
@@ -73,7 +74,7 @@ def place(
             guest.vmid: obstacle(guest, options, standalone=standalone, is_removable=guest.vmid in own.removable)
             for guest in bundle
         }
-        stuck = next((vmid for vmid, (cause, _) in causes.items() if cause), None)
+        stuck = next((vmid for vmid, found in causes.items() if found.cause), None)
         tried = {name: _try(bundle, peer, reading) for name, peer in peers.items()}
         if stuck is None and (fitting := [name for name, (_, lack) in tried.items() if not lack]):
             best = max(fitting, key=lambda name: _rank(bundle[0], peers[name]))
@@ -83,13 +84,13 @@ def place(
                 placements.append(replace(placement, snapshots_to_remove=own.removable.get(guest.vmid, [])))
             continue
         for guest in bundle:
-            stays, (cause, remedy) = options.allow_downtime, causes[guest.vmid]
+            stays, found = options.allow_downtime, causes[guest.vmid]
             if stuck is None:
                 text = ", ".join(f"{name} {lack.text}" for name, (_, lack) in list(tried.items())[:4] if lack)
                 text = text or "No other node is online"
             else:
-                text = f"It {cause or f'must share its node with guest {stuck}, which cannot move'}"
-            reason = f"{text}." if stays else f"{text}; {_remedies(remedy)}."
+                text = f"It {found.cause or f'must share its node with guest {stuck}, which cannot move'}"
+            reason = f"{text}." if stays else f"{text}; {_remedies(found)}."
             if guest.vmid in own.kept and not standalone:
                 reason += f" No maintenance removes its snapshots: {own.kept[guest.vmid]}"
             placements.append(_placement(guest, "stay" if stays else "blocked", reason=reason))
@@ -287,10 +288,11 @@ def _rank(guest: DrainGuest, peer: DrainPeer) -> tuple[int, bool, float]:
     return priority, peer.name in guest.replicas, free_memory(peer)
 
 
-def _remedies(remedy: str) -> str:
-    if remedy.startswith("use "):
-        return f"{remedy} or {DOWNTIME_OPTION}"
-    return f"{remedy}, or use {DOWNTIME_OPTION}" if remedy else f"use {DOWNTIME_OPTION}"
+def _remedies(found: Hindrance) -> str:
+    if found.removal:
+        options = f" and use {found.options}" if found.options else ""
+        return f"{found.removal}{options}, or use {DOWNTIME_OPTION}"
+    return f"use {found.options} or {DOWNTIME_OPTION}" if found.options else f"use {DOWNTIME_OPTION}"
 
 
 def _method(guest: DrainGuest) -> Method:

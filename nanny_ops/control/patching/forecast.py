@@ -100,6 +100,7 @@ class Outlook:
     warnings: list[str]
     #: As in :class:`Shield`.
     own_gap: str | None = None
+    needs_bind_snapshots: bool = False
 
 
 class Forecast:
@@ -179,6 +180,7 @@ class Forecast:
                 *self._misspelt,
             ],
             shield.own_gap,
+            shield.needs_bind_snapshots,
         )
 
     def lacking(self, machine: Candidate, feature: str) -> str:
@@ -278,7 +280,7 @@ class Forecast:
         refusal = f"{obstacle} {forecast_protection.NOT_PATCHED}"
         if terms.protect == "none":
             return replace(shield, remarks=[*shield.remarks, refusal])
-        return replace(shield, kind="none", gap=refusal, remarks=[])
+        return replace(shield, kind="none", gap=refusal, remarks=[], needs_bind_snapshots=False)
 
     def _of_guest(self, guest: proxmox_store.Guest, setting: GuestSetting) -> Shield:
         """Return the protection of a guest, and count its snapshot against the room of those that follow."""

@@ -52,6 +52,8 @@ class Shield:
     own_gap: str | None = None
     #: The bytes that its snapshot may claim, by storage.
     claims: Mapping[str, int] = field(default_factory=dict)
+    #: Whether the guest would get a snapshot if its node allowed that in spite of bind mounts.
+    needs_bind_snapshots: bool = False
 
 
 @dataclass(frozen=True)
@@ -97,7 +99,7 @@ def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shiel
     if passed_over and found.kind != "snapshot" and options.protect != "require-snapshot":
         found = replace(found, remarks=[*found.remarks, backup_storage.unread_remark(passed_over)])
     if options.protect != "require-backup" and _lacks_only_permission(guest):
-        found = replace(found, remarks=[*found.remarks, ALLOW_BIND_SNAPSHOTS])
+        found = replace(found, remarks=[*found.remarks, ALLOW_BIND_SNAPSHOTS], needs_bind_snapshots=True)
     may_hang = found.kind != "none" and guest.is_running and protection.allows_fuse(guest.body)
     return replace(found, own_gap=own_gap, remarks=[*found.remarks, FUSE] if may_hang else found.remarks)
 

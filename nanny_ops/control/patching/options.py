@@ -141,22 +141,22 @@ def _check_probe(field: str, probe: Probe) -> None:
     names = NEEDS.get(probe.kind, ())
     if names and not any(getattr(probe, name) for name in names):
         needed = " or ".join(names)
-        raise ValidationFailed(f"{field}: a probe of the kind {probe.kind} needs {needed}.", field="probes")
+        raise ValidationFailed(f"{field}: a probe of the kind {probe.kind} needs {needed}.", field="probes", path=field)
     if probe.kind == "unit" and not UNIT.fullmatch(probe.unit):
-        raise ValidationFailed(f"{field}: {probe.unit!r} is not the name of a unit.", field="probes")
+        raise ValidationFailed(f"{field}: {probe.unit!r} is not the name of a unit.", field="probes", path=field)
     if probe.kind == "check" and (not probe.unit or "/" in probe.unit):
         message = f"a probe of the kind check needs the file name of a script in {CHECKS_FOLDER}, without the folder"
-        raise ValidationFailed(f"{field}: {message}.", field="probes")
+        raise ValidationFailed(f"{field}: {message}.", field="probes", path=field)
     if probe.url and not _is_address(probe.url):
         raise ValidationFailed(
-            f"{field}: url must begin with http:// or https:// and contain no password.", field="probes"
+            f"{field}: url must begin with http:// or https:// and contain no password.", field="probes", path=field
         )
     for host in (probe.host, urlsplit(probe.url).hostname or ""):
         if is_example(host):
-            raise ValidationFailed(f"{field}: {host} {WHY}.", field="probes")
+            raise ValidationFailed(f"{field}: {host} {WHY}.", field="probes", path=field)
     words = (probe.unit, probe.host, probe.url, probe.path, probe.body, *probe.argv)
     if any("\0" in word for word in words):
-        raise ValidationFailed(f"{field}: must not contain a NUL character.", field="probes")
+        raise ValidationFailed(f"{field}: must not contain a NUL character.", field="probes", path=field)
 
 
 def _is_address(url: str) -> bool:

@@ -12,6 +12,7 @@ from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.text.plural import counted, noun_for
 
+_UPDATED_AFTER_ROLLBACK = "updated_after_rollback"
 #: The phrase for each end, the worst first. ``{}`` is a number with its noun, and ``{need}`` the verb for it.
 _PHRASES: dict[str, str] = {
     "broken after rollback": "{} rolled back and still {need} repair",
@@ -20,7 +21,7 @@ _PHRASES: dict[str, str] = {
     "unknown": "health of {} unknown",
     Result.FAILED_LATER: "{} failed after the patch",
     Result.ROLLED_BACK: "{} rolled back",
-    "updated after rollback": "{} rolled back, then updated",
+    _UPDATED_AFTER_ROLLBACK: "{} rolled back, then updated",
     Result.FAILED: "patch failed on {}",
     Result.REFUSED: "patch refused on {}",
     Result.PARTLY_DONE: "{} partly updated",
@@ -56,7 +57,7 @@ def _ends(entries: Sequence[Entry]) -> Iterator[str]:
         groups.setdefault(_end(entry), []).append(entry)
     for end, phrase in _PHRASES.items():
         if group := groups.get(end):
-            is_further = end == Result.PATCHED and "updated after rollback" in groups
+            is_further = end == Result.PATCHED and _UPDATED_AFTER_ROLLBACK in groups
             number = _number(group).replace(" ", " more ", 1) if is_further else _number(group)
             yield phrase.format(number, need=noun_for(len(group), "needs", "need"))
 
@@ -67,7 +68,7 @@ def _end(entry: Entry) -> str:
         state = "unknown" if level == "unknown" else "broken"
         return f"{state} after rollback" if entry.was_rolled_back else state
     if entry.was_rolled_back:
-        return "updated after rollback" if result in {Result.PATCHED, Result.NOT_REBOOTED} else Result.ROLLED_BACK
+        return _UPDATED_AFTER_ROLLBACK if result in {Result.PATCHED, Result.NOT_REBOOTED} else Result.ROLLED_BACK
     return result
 
 

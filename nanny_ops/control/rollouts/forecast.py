@@ -111,6 +111,7 @@ class Planner:
             reboot=reboot,
             protection=outlook.protection,
             hashed_gap=outlook.own_gap,
+            needs_bind_snapshots=outlook.needs_bind_snapshots,
             protection_gap=self._gap(machine, outlook),
             warning=" ".join(filter(None, [*warnings, self._unlimited(machine), self._own.get(place)])),
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),

@@ -40,15 +40,15 @@ def check(rings: Sequence[Ring]) -> None:
             raise ValidationFailed(f"{field}: the ring before takes all targets; give it a percentage.", field=field)
         if ring.canary and (number or ring.percent is not None):
             message = "only the first ring can be the canary, and it takes no percentage"
-            raise ValidationFailed(f"{field}.canary: {message}.", field=field)
+            raise ValidationFailed(f"{field}.canary: {message}.", field=field, path=f"{field}.canary")
         if ring.name and ring.name in {earlier.name for earlier in rings[:number]}:
             raise ValidationFailed(f"{field}: two rings are named '{ring.name}'; rename one.", field=field)
         if invalid := sorted(set(ring.accept).difference(ACCEPTABLE)):
             message = f"'{invalid[0]}' cannot count as success; name an outcome such as partial or blocked"
-            raise ValidationFailed(f"{field}.accept: {message}.", field=field)
+            raise ValidationFailed(f"{field}.accept: {message}.", field=field, path=f"{field}.accept")
         if ring.percent is not None and ring.percent <= reached:
             message = f"percentages include the earlier rings, as in 10, 50, 100; write more than {reached}"
-            raise ValidationFailed(f"{field}.percent: {message}.", field=field)
+            raise ValidationFailed(f"{field}.percent: {message}.", field=field, path=f"{field}.percent")
         if not (ring.names or ring.tags or ring.canary):
             reached = ring.percent or 100
 

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import datetime
 from itertools import islice
+from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import kind as rollout_kind
@@ -22,8 +23,16 @@ OPEN_NOW = "The window is open now, so the work begins at once."
 PASSED = "This time has already passed, so nothing begins now; 'nanny-ops schedule run' or Run now starts it at once."
 
 
-def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tuple[list[str], list[str]]:
-    """Return when it runs next and what it then does, in full and in brief.
+class Preview(NamedTuple):
+    """A run in plain words, in full and in brief; ``alarms`` are the lines that a page sets off."""
+
+    full: list[str]
+    brief: list[str]
+    alarms: list[str]
+
+
+def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> Preview:
+    """Return when it runs next and what it then does.
 
     That plans a rollout, so keep it out of the writer.
     """
@@ -35,12 +44,12 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
     if shown.approvers:
         approvers = counted(shown.approvers, "user has", "users have")
         after.insert(0, f"Nothing begins until {approvers} approved the plan.")
-    full, brief = _work(tx, schedule, shown, now)
+    full, brief, alarms = _work(tx, schedule, shown, now)
     full = [*before, *_when(shown, _further_runs(tx, schedule, now)), *between, *full, *after]
     brief = [*before, *_when(shown), *between, *brief, *after]
     for lines in (full, brief):
         lines.sort(key=lambda line: line != NO_PROTECTION)  # that warning goes first
-    return full, brief
+    return Preview(full, brief, [line for line in full if line in (OPEN_NOW, *between, *alarms)])
 
 
 def _when(shown: wire.Schedule, further: str = "") -> list[str]:
@@ -78,12 +87,12 @@ def _limits_of_moves(options: MaintenanceOptions) -> list[str]:
     return [*lines, "To check each guest, run 'nanny-ops node patch NODE... --dry-run' with the same options."]
 
 
-def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tuple[list[str], list[str]]:
+def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> Preview:
     if shown.maintenance is not None:
         names = plan_words.join(sorted(host.name for host in schedule_terms.choose(tx, schedule, now).targets))
         lines = [f"Node maintenance, one node after the other: {names or 'no node fits today'}."]
         lines += _limits_of_moves(shown.maintenance)
-        return lines, lines
+        return Preview(lines, lines, [])
     start = max(now, datetime.fromisoformat(shown.next.start)) if shown.next and not shown.starts_now else now
     try:
         request = schedule_terms.to_rollout(schedule)
@@ -91,6 +100,6 @@ def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tu
         plan = rollout_kind.preview(tx, schedule_terms.operator(schedule), request, now, start, end)
     except NannyError as error:
         lines = [f"Nothing would be patched today: {error.problem}"]
-        return lines, lines
+        return Preview(lines, lines, lines)
     plan = replace(plan, skipped=[item for item in plan.skipped if item.why != "gone"])
-    return plan_words.describe(plan), plan_words.brief(plan)
+    return Preview(plan_words.describe(plan), plan_words.brief(plan), plan_words.alarms(plan))

@@ -12,7 +12,7 @@ from nanny_ops.protocol.downgrade import LEFT
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.waiting_updates import needing_removal
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, PatchReport
+from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, PatchReport, Watch
 from nanny_ops.protocol.result_record import FieldName, ResultRecord
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import TROUBLE, UNKNOWN_KIND, WHY_NOT_UPDATED, Updater, as_package, is_same_version
@@ -179,7 +179,7 @@ def of(
     A missing snapshot or health check is a fact only if the patch ``changed`` something. ``rechecked`` is None if no
     recheck was due. ``explained`` are the held updates that the result of a search already lists.
     """
-    new = [item for item in report.images if not item.why]
+    new, watch = [item for item in report.images if not item.why], report.watch or Watch()
     facts = _protection(report, changed=changed) | _checks(report, changed=changed, rechecked=rechecked)
     named = {
         "applications": [item.headline() for item in report.updater_results if not item.why],
@@ -194,7 +194,7 @@ def of(
         "release_notes": sorted({item.link for item in new if item.link}),
         "images_held": _images(report, "exception", "suspect"),
         "too_new": _images(report, "too_new"),
-        "restarted": list(dict.fromkeys([*report.restarted, *(report.watch.restarted if report.watch else ())])),
+        "restarted": list(dict.fromkeys([*report.restarted, *watch.restarted, *watch.new_processes])),
         "clients_restarted": [f"{unit} on {one.name}" for one in report.clients for unit in one.restarted],
         "applied_changes": list(report.applied_changes),
         "pending_changes": list(report.pending_changes) if report.reboot_required and not rebooted else [],

@@ -68,6 +68,11 @@ def brief(plan: RolloutPlan) -> list[str]:
     return [*lines, *_left_out(plan)]
 
 
+def alarms(plan: RolloutPlan) -> list[str]:
+    """Return the lines that a page sets off, if the description of the plan has them."""
+    return list(_unprotected(_targets(plan)))
+
+
 def outline(plan: RolloutPlan) -> list[str]:
     """Return the updates and snapshots of a plan that somebody is asked to confirm, and whether a reboot may follow."""
     targets = _targets(plan)
@@ -261,10 +266,13 @@ def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     )
     if names := join(target.name for target in targets if target.protection == "backup"):
         yield f"Only a backup, which is not restored automatically: {names}."
-    bare = [(target.protection_gap, target.name) for target in targets if target.protection == "none"]
-    yield from _by_reason(UNPROTECTED, bare)
-    if names := join(one.name for one in targets if ALLOW_BIND_SNAPSHOTS in one.warning and not one.served_storages):
+    yield from _unprotected(targets)
+    if names := join(one.name for one in targets if one.needs_bind_snapshots and not one.served_storages):
         yield f"No automatic rollback yet: {names}. {ALLOW_BIND_SNAPSHOTS}"
+
+
+def _unprotected(targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    return _by_reason(UNPROTECTED, [(one.protection_gap, one.name) for one in targets if one.protection == "none"])
 
 
 def _images_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:

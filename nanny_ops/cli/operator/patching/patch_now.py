@@ -322,7 +322,7 @@ def _plan(client: Client, request: dict[str, Any], count: int) -> RolloutPlan:
 def _why_not(left_out: dict[str, Any]) -> str:
     """Return why a target cannot be patched, without the advice to change a selection that nobody has typed."""
     reason = left_out["reason"]
-    if "start_stopped" in reason:  # that is the name in the API
+    if left_out["why"] == "stopped":  # the reason names the field of the API
         reason = "The guest is not running; start it, or add --start-stopped."
     return f"{left_out['name']} is skipped: {reason}"
 

@@ -17,6 +17,7 @@ from nanny_ops.control.assistant.tools.patched_only import tally_patched
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.cve import STATE_WORDS, CveFinding, normalize
+from nanny_ops.protocol.text import phrases
 
 SOURCE = "/api/cves"
 #: CVEs of one call; each is looked up for the whole fleet.
@@ -74,7 +75,7 @@ def _any(view: FleetView, args: CveCheck, targets: Sequence[Target]) -> ToolResu
     matched = exposure_store.targets(view.tx, view.person.teams)
     problem = advisory_query.exploited_problem(view.tx, view.now) if args.exploited else ""
     if problem and not any(row.exploited for row in matched.values()):
-        return insufficient(problem.replace("The", "the", 1), SOURCE)
+        return insufficient(f"{phrases.value(problem)}.", SOURCE)
     verdicts: list[Verdict] = []
     for target in targets:
         row = matched.get(_key(target))

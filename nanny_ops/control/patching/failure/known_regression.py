@@ -28,6 +28,8 @@ class KnownRegression:
     is_out_of_sight: bool = False
     #: The end of the target's last patch as of the last check; None if that is unknown.
     patched_at: datetime | None = None
+    #: The number of packages that the symptom's patch has changed; None if that is unknown.
+    update_count: int | None = None
     #: The packages whose downgrade has ended the symptom.
     confirmed: list[SuspectedUpdate] = field(default_factory=list)
     #: Set by a migration: the versions that were held for it, because its error names one of their files.
@@ -103,7 +105,7 @@ class KnownRegression:
     def subject(self) -> str:
         """Return what fails; the subject of an error line is only a few of its words."""
         symptom = self.symptom
-        return (symptom.service or "a service") if symptom.signal == ERROR_LINE else symptom.subject
+        return (symptom.service or "a service") if symptom.signal == ERROR_LINE else symptom.example or symptom.subject
 
     @property
     def since(self) -> datetime:

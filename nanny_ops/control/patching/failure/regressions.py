@@ -23,7 +23,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements, versions_of
 from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.image_name import is_image
@@ -139,8 +139,13 @@ def _patched_at(tx: Tx, check: StoredOrder) -> datetime | None:
 def _followed(
     tx: Tx, check: StoredOrder, own: FailureHistory, earlier: KnownRegression | None, symptom: Regression, now: datetime
 ) -> KnownRegression:
+    patch = order_store.find(tx, symptom.patch_id) if symptom.patch_id else None
     new = KnownRegression(
-        symptom=symptom, found_at=now, last_seen_at=now, is_from_schedule=check.created_by == order_store.UNLISTED
+        symptom=symptom,
+        found_at=now,
+        last_seen_at=now,
+        update_count=patch and patch.result_as(PatchSummary).package_count,
+        is_from_schedule=check.created_by == order_store.UNLISTED,
     )
     if earlier is None:
         return new
@@ -161,7 +166,7 @@ def _followed(
         return replace(new, confirmed=again)
     if _is_new_failure(earlier, new):
         return new
-    return replace(earlier, symptom=symptom, last_seen_at=now, is_out_of_sight=False)
+    return replace(earlier, symptom=symptom, last_seen_at=now, update_count=new.update_count, is_out_of_sight=False)
 
 
 def _is_new_failure(earlier: KnownRegression, new: KnownRegression) -> bool:

@@ -360,10 +360,10 @@ def _forecast(
     lines = []
     if night and shown.starts_now and has_passed(night.current(now), now):
         shown, lines = replace(shown, starts_now=False), [schedule_preview.PASSED]
-    full, brief = schedule_preview.describe(tx, schedule, shown, now)
+    full, brief, alarms = schedule_preview.describe(tx, schedule, shown, now)
     report = _report(tx, shown.team_id)
     missing = [report] if report is NO_REPORT else []
-    return replace(shown, preview=[*lines, *full, report], brief=[*lines, *brief, *missing])
+    return replace(shown, preview=[*lines, *full, report], brief=[*lines, *brief, *missing], alarms=[*alarms, *missing])
 
 
 def _report(tx: Tx, team_id: str) -> str:

@@ -187,14 +187,16 @@ def _in_terms_of_form(error: ValidationFailed, sent: FormData) -> ValidationFail
     """Name a ring or probe by its row: the API counts from 0, and without the rows that are removed."""
     if error.field == "time":
         return ValidationFailed(f"rule: {error.problem}", field="rule")
-    match = re.match(r"(?:policy\.)?(rings|probes)\.([0-9]+)\.?(\w*)[^:]*: ", error.message)
+    path = error.details.get("path", error.field)
+    match = re.match(r"(?:policy\.)?(rings|probes)\.([0-9]+)\.?(\w*)", path)
     numbers = [number for number, row in window_fields.rows(sent, match[1]) if row.get("")] if match else []
     if not match or int(match[2]) >= len(numbers):
         return error
     number = numbers[int(match[2])]
     row = f"{match[1]}.{number}"
     field = f"{row}.{match[3]}" if f"{row}.{match[3]}" in sent else row
-    return ValidationFailed(f"{match[1][:-1].capitalize()} {number + 1}: {error.message[match.end() :]}", field=field)
+    problem = error.message.removeprefix(f"{path}: ")
+    return ValidationFailed(f"{match[1][:-1].capitalize()} {number + 1}: {problem}", field=field)
 
 
 async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: Schedule | None = None) -> Response:

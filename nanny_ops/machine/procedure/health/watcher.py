@@ -268,6 +268,7 @@ class Watcher:
             covered = coverage.of(judgement.course.before)
             watch = replace(watch, asked=_names(covered.asked), only_running=_names(covered.only_running))
             watch = replace(watch, unasked_applications=_names(covered.unasked_applications))
+            watch = replace(watch, new_processes=_names(coverage.new_processes(judgement.course.before, last)))
         changes: list[ServiceChange] | None = [
             replace(result.to_record(change), text=plain(change.text)[:4096])
             for change in judgement.changes[:MAX_STEPS]

@@ -93,6 +93,7 @@ def _to_symptom(found: symptoms.Symptom, everything: Sequence[symptoms.Symptom])
         signal=found.ability,
         subject=found.subject,
         service=found.owner,
+        example=found.example,
         state=_STATES[found.state],
         since=stamp(found.since),
         last_at=stamp(since.last_bad),

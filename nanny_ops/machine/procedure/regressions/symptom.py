@@ -65,6 +65,7 @@ def bounded(regression: Regression) -> Regression:
         regression,
         subject=plain(regression.subject)[:255],
         service=plain(regression.service)[:255],
+        example=clean(regression.example, 255),
         text=clean(regression.text, 1024),
         before=clean(regression.before, 1024),
         quote=clean(_OF_A_CLIENT.sub("...", regression.quote[:2000]), 512),

@@ -380,8 +380,8 @@ def test_status_shows_the_next_scheduled_run(fleet: TestClient) -> None:
     schedule = {"name": "weekly", "window": "night", "all": True, "policy": {"mode": "dry-run"}}
     fleet.post("/api/schedules", json=schedule).raise_for_status()
     (line,) = [line for line in run("status").stdout.splitlines() if "next run" in line]
-    assert " Sat " in line
-    assert "02:00 UTC+09:00 (weekly" in line
+    assert " Fri " in line
+    assert "17:00 UTC (weekly" in line, "all times of status are in UTC"
 
 
 def test_updates_lists_without_a_verb() -> None:

@@ -37,7 +37,7 @@ def fleet(database: Database, now: datetime) -> PackagedFleet:
 
 def described(fleet: PackagedFleet) -> str:
     shown = fleet.show()
-    lines, _ = fleet.database.read_now(
+    lines, *_ = fleet.database.read_now(
         lambda tx: schedule_preview.describe(tx, schedule_service.visible(tx, PERSON, "web"), shown, fleet.now)
     )
     return " ".join(lines)

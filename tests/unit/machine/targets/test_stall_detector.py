@@ -43,7 +43,7 @@ def test_stall_notice_names_the_start_time_and_the_last_output(tmp_path: Path) -
     (tmp_path / "stdout").write_text("one\nSetting up x (2) ...\nnanny-note {}\nWhat now?\x1b[2J \n")
     notice.begun(600)
     told = read(tmp_path)
-    assert "since 2026-03-01T12:00:00" in told
+    assert "since 2026-03-01 12:00 UTC" in told
     assert told.endswith("one | Setting up x (2) ... | What now?\N{REPLACEMENT CHARACTER}[2J")
     assert notes == [f"stalled: {told}"]
     notice.over()

@@ -48,6 +48,16 @@ def of(before: Look) -> Coverage:
     return Coverage(sorted(asked + checks), unasked, applications)
 
 
+def new_processes(before: Look, after: Look) -> list[str]:
+    """Return the services that ran in both looks with different main processes; none after a reboot."""
+    if before.boot != after.boot:
+        return []
+    running = [unit for unit in after.units.values() if unit.is_service and unit.is_up and not unit.is_at_work]
+    earlier = {name: unit.pid for name, unit in before.units.items() if unit.is_up and unit.pid}
+    changed = (unit.name for unit in running if unit.pid and unit.pid != earlier.get(unit.name, unit.pid))
+    return sorted(name for name in changed if not _UNLISTED.match(name) and "getty" not in name)
+
+
 def _ways(look: Look) -> dict[str, set[str]]:
     """Return how each service was asked."""
     ways: dict[str, set[str]] = defaultdict(set)

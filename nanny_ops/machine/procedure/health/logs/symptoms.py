@@ -53,6 +53,8 @@ class Symptom:
     result: str = ""
     #: The masked error lines that coincide with the failures, the most telling first.
     errors: tuple[str, ...] = ()
+    #: For a group of routes: the request that failed last.
+    example: str = ""
 
 
 def symptoms(
@@ -183,7 +185,13 @@ def _symptom(before: Counts, events: Events, course: Course, state: State) -> Sy
         status=course.status,
         result=course.result,
         errors=errors,
+        example=_example(events, course),
     )
+
+
+def _example(events: Events, course: Course) -> str:
+    """Return the method and route of a group's last failure, whose row ends with its status."""
+    return events.quote.rpartition(" ")[0] if course.is_group else ""
 
 
 def _errors(events: Events, course: Course) -> tuple[str, ...]:
@@ -207,6 +215,8 @@ def _quote(events: Events, course: Course, errors: Sequence[str]) -> str:
 
 def _sentences(before: Counts, events: Events, course: Course) -> tuple[str, str]:
     counts, subject = events.counts, events.subject
+    if example := _example(events, course):
+        subject = f"such as {example}"
     service = events.owner or f"the program behind {events.log}"
     times, total = "once" if counts.bad == 1 else counted(counts.bad, "time"), counts.good + counts.bad
     share = f"{counts.bad} of {total}"
@@ -217,12 +227,15 @@ def _sentences(before: Counts, events: Events, course: Course) -> tuple[str, str
     failed = "has failed" if counts.certain else "has printed output, as a failing job does,"
     texts: dict[Signal, str] = {
         "job": f"{job} {failed} in {_share(counts.bad, total, 'run')} since the patch.",
-        "process": f"A process of {service} crashed {times}.",
+        # The crashes of one second count once, since a log often has several lines for one.
+        "process": f"A process of {service} crashed at least {times}.",
         "request": f"{share} {'requests ' if status else ''}{subject} at {service} failed{status}.",
         "error_line": f"The log of {service} has a new kind of error, {times}.",
     }
     if events.signal in ("process", "error_line"):
-        return texts[events.signal], f"Before the patch, its logs had {before.bad or 'none'}."
+        noun = ("crash", "crashes") if events.signal == "process" else ("such error", "such errors")
+        earlier = counted(before.bad, *noun) if before.bad else f"no {noun[0]}"
+        return texts[events.signal], f"Before the patch, its logs had {earlier}."
     successes = _share(before.good, before.good + before.bad, "logged run" if events.signal == "job" else "request")
     return texts[events.signal], f"Before the patch, {successes} succeeded."
 

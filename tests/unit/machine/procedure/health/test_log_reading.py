@@ -107,6 +107,13 @@ def test_only_failures_in_place_of_successes_count(tmp_path: Path, old: str, new
     assert {subject for _, subject in subjects(look(tmp_path))} == failing
 
 
+def test_a_group_of_routes_names_the_request_that_failed(tmp_path: Path) -> None:
+    write(tmp_path / "var/log/app.log", lines(ACCESS, ACCESS.replace("%M ", "new ")))
+    (found,) = [one for one in symptoms.symptoms(reading.read(look(tmp_path))) if one.state == "fails"]
+    assert (found.subject, found.example) == ("GET /items/...", "GET /items/new")
+    assert " requests such as GET /items/new at " in found.text
+
+
 @each_shell
 def test_quotes_are_masked_in_the_guest(tmp_path: Path, shell: list[str]) -> None:
     secrets = ["password=hunter2", '"api_key": "hunter2"', "Bearer hunter2", "pg://a:hunter2@db", "/a?b=hunter2"]
