@@ -55,8 +55,8 @@ def with_action(record: ResultRecord) -> ResultRecord:
     """Return a record whose first actions are those for its data loss, if it has any."""
     if not record.values("data_loss"):
         return record
-    actions = record.values("action")
-    check = next((one for one in actions if RECEIVED in one), _CHECK)
+    actions = record.advice()
+    check = next((one for one in actions if RECEIVED in str(one)), _CHECK)
     return record.replacing(action=[check, _RECOVER if record.values("kept_state") else None, *actions])
 
 

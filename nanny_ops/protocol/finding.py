@@ -1,8 +1,9 @@
 """Findings: what the control plane notices about a fleet without being asked."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.agents.policy import MAKE_STRICT
 from nanny_ops.protocol.text.plural import counted
 
@@ -28,7 +29,7 @@ class Topic(NamedTuple):
 
     title: str
     noun: str
-    advice: str
+    advice: str | Advice
     #: What is missing where its check cannot know, with its verb.
     unknown: str
 
@@ -47,8 +48,9 @@ TOPICS: dict[FindingKind, Topic] = {
     "no_health_check": Topic(
         "No health check",
         "system",
-        "A patch that breaks the guest may not be rolled back. After a repair, try again: nanny-ops patch NAME "
-        "--dry-run",
+        Advice.of(
+            "A patch that breaks the guest may not be rolled back. After a repair, try again: ", Action.DRY_RUN("NAME")
+        ),
         "Whether the health check works is",
     ),
     "not_strict": Topic(
@@ -63,22 +65,27 @@ TOPICS: dict[FindingKind, Topic] = {
     "end_of_life": Topic(
         "End of life",
         "system",
-        "Upgrade it to a release that gets security updates. To list the obstacles: nanny-ops release-upgrade check",
+        Advice.of(
+            "Upgrade it to a release that gets security updates. To list the obstacles: ", Action.CHECK_RELEASES()
+        ),
         "The end of support is",
     ),
     "restricted_agent": Topic(
         "Guest agent restricted",
         "guest",
-        "Take the steps in the detail, or leave it to other tools: nanny-ops guest exclude",
+        Advice.of("Take the steps in the detail, or leave it to other tools: ", Action.EXCLUDE_GUEST("GUEST")),
         "The guest agent is",
     ),
     "no_schedule": Topic(
-        "In no schedule", "guest", "Include it in a schedule: nanny-ops schedule add", "The schedule is"
+        "In no schedule", "guest", Advice.of("Include it in a schedule: ", Action.ADD_SCHEDULE()), "The schedule is"
     ),
     "window_not_met": Topic(
         "Window without a schedule",
         "guest",
-        "Add a schedule that runs in the window: nanny-ops schedule add NAME --window WINDOW --guest GUEST",
+        Advice.of(
+            "Add a schedule that runs in the window: ",
+            Action.ADD_SCHEDULE("NAME", "--window", "WINDOW", "--guest", "GUEST"),
+        ),
         "The schedule is",
     ),
     "old_snapshot": Topic(
@@ -87,7 +94,7 @@ TOPICS: dict[FindingKind, Topic] = {
     "version_drift": Topic(
         "Nodes with differing versions",
         "cluster",
-        "Patch the nodes: nanny-ops node patch",
+        Advice.of("Patch the nodes: ", Action.PATCH_NODES()),
         "The versions of the nodes are",
     ),
 }
@@ -105,6 +112,8 @@ class Finding:
     name: str
     detail: str
     advice: str
+    #: The commands that ``advice`` names.
+    actions: list[OfferedAction] = field(default_factory=list)
     path: str
     first_seen_at: str
     resolved_at: str | None = None

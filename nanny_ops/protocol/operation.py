@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal, Self
 from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.before_patch import BeforePatch
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 
@@ -45,12 +46,15 @@ class Outcome(StrEnum):
     """The outcome of an operation, its meaning and what to do; docs/reference/outcomes.md is generated from it."""
 
     meaning: str
+    advice: Advice
+    #: The advice in Markdown.
     remedy: str
 
-    def __new__(cls, value: str, meaning: str = "", remedy: str = "") -> Self:
+    def __new__(cls, value: str, meaning: str = "", advice: str | Advice = "") -> Self:
         """Create a member with its texts; its value is the outcome alone."""
         member = str.__new__(cls, value)
-        member._value_, member.meaning, member.remedy = value, meaning, remedy
+        member._value_, member.meaning, member.advice = value, meaning, Advice.of(advice)
+        member.remedy = member.advice.markdown
         return member
 
     OK = (
@@ -121,7 +125,7 @@ class Outcome(StrEnum):
     SCRIPT_FAILED = (
         "script_failed",
         "The script failed.",
-        "Read `nanny-ops patch log ORDER --stderr`.",
+        Advice.of("Read ", Action.SHOW_ERRORS("ORDER"), "."),
     )
     TIMED_OUT = (
         "timed_out",
@@ -141,7 +145,7 @@ class Outcome(StrEnum):
     UNKNOWN = (
         "unknown",
         "The result is unknown, for example after a reboot of the node; a late result is still accepted.",
-        "Check the target. If it stays locked, run `nanny-ops patch release ORDER`.",
+        Advice.of("Check the target. If it stays locked, run ", Action.RELEASE_TARGET("ORDER"), "."),
     )
     REFUSED = (
         "refused",
@@ -156,7 +160,7 @@ class Outcome(StrEnum):
     SCRIPT_UNKNOWN = (
         "script_unknown",
         "The control plane does not have this script.",
-        "Choose one of `nanny-ops script list`.",
+        Advice.of("Choose one of ", Action.LIST_SCRIPTS(), "."),
     )
     CHECKSUM_MISMATCH = (
         "checksum_mismatch",
@@ -201,7 +205,7 @@ class Outcome(StrEnum):
     TARGET_LOST = (
         "target_lost",
         "The guest moved or disappeared, or did not come back from a reboot.",
-        "Find the guest with `nanny-ops guest list` and check it.",
+        Advice.of("Find the guest with ", Action.LIST_GUESTS(), " and check it."),
     )
     NO_PROXMOX = (
         "no_proxmox",

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
 from nanny_ops.protocol import record_text, result_record
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.result_record import ResultRecord
@@ -17,7 +18,7 @@ TONE_OF: dict[Severity, Tone] = {"info": "plain", "success": "ok", "warning": "w
 MAX_ITEMS, MAX_NAMES = 12, 40
 #: Columns of the text form.
 WIDTH = 100
-SEE_FULL_REPORT = "run 'nanny-ops report --full' for the details of each guest or host"
+SEE_FULL_REPORT = Advice.of("run ", Action.SHOW_FULL_REPORT(), " for the details of each guest or host")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,6 +32,8 @@ class ReportItem:
     tone: Tone = "plain"
     lines: list[str] = field(default_factory=list)
     advice: str = ""
+    #: The commands that ``advice`` names.
+    actions: list[OfferedAction] = field(default_factory=list)
     #: The number of first lines that describe a failure or a data loss.
     headlines: int = 0
     #: The line that names the faulty or suspected update.
@@ -51,9 +54,18 @@ class ReportItem:
             status=record.headline,
             lines=lines,
             advice=phrases.sentences(record.values("action")),
+            actions=[action for one in record.advice() for action in one.actions],
             headlines=len(first),
             suspect=next(iter(record_text.labelled(record.only("cause"))), ""),
         )
+
+    def with_advice(self, advice: Advice) -> "ReportItem":
+        """Return a general remark with other advice."""
+        return replace(self, advice=str(advice), actions=advice.actions)
+
+    def offered(self) -> Advice:
+        """Return its advice with the actions."""
+        return Advice.restored(self.advice, self.actions)
 
     @property
     def has_data_loss(self) -> bool:
@@ -207,7 +219,7 @@ def merge(group: list[ReportItem]) -> ReportItem:
     name = guests_and_hosts(len(group), sum(item.place == "host" for item in group))
     first = replace(group[0], name=name, place="", path="")
     if first.record is None:
-        return replace(first, lines=[names, *first.lines], advice=first.advice if has_same_advice else "")
+        return replace(first if has_same_advice else first.with_advice(Advice()), lines=[names, *first.lines])
     record = first.record if has_same_advice else first.record.replacing(action=SEE_FULL_REPORT)
     return first.with_record(record.adding(note=f"applies to {names}"))
 
@@ -215,7 +227,8 @@ def merge(group: list[ReportItem]) -> ReportItem:
 def _abridged(item: ReportItem) -> ReportItem:
     """Return an item with only its suspected update and the fact of a data loss, so that many become equal."""
     if item.record is None:
-        return replace(item, lines=[*filter(None, [item.suspect]), "The full report has the details."], advice="")
+        lines = [*filter(None, [item.suspect]), "The full report has the details."]
+        return replace(item, lines=lines).with_advice(Advice())
     loss = "rollbacks discarded recent changes; the full report lists the periods" if item.has_data_loss else None
     cause = item.record.values("cause")[:1]
     return item.with_record(result_record.of(item.status, cause=cause, data_loss=loss, action=SEE_FULL_REPORT))

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Literal, TypedDict, Unpack, cast
 
+from nanny_ops.protocol.action import Advice, OfferedAction
+
 FieldName = Literal[
     "status",
     "failure",
@@ -48,7 +50,7 @@ LABELS: dict[FieldName, str] = {
     "recovery": "Recovery",
 }
 #: One fact, or several. Empty values are omitted.
-Values = str | None | Iterable[str | None]
+Values = str | Advice | None | Iterable[str | Advice | None]
 
 
 class Facts(TypedDict, total=False):
@@ -81,7 +83,7 @@ class Facts(TypedDict, total=False):
     note: Values
     #: What nanny-ops does next without the admin.
     planned: Values
-    #: What the admin should do. The console turns its commands into buttons, so it must not quote text from a guest.
+    #: What the admin should do.
     action: Values
     #: The commands that open and close a kept state, each after a comment. They are never wrapped, cut or converted.
     recovery: Values
@@ -94,6 +96,12 @@ class RecordField:
     name: str
     label: str
     values: list[str]
+    #: The commands that the values name.
+    actions: list[OfferedAction] = field(default_factory=list)
+
+    def advice(self) -> list[Advice]:
+        """Return its values with their actions."""
+        return [Advice.restored(value, self.actions) for value in self.values]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -111,6 +119,10 @@ class ResultRecord:
     def values(self, name: FieldName) -> list[str]:
         """Return the values of a field."""
         return next((one.values for one in self.fields if one.name == name), [])
+
+    def advice(self) -> list[Advice]:
+        """Return the values of Action with their actions, for another record."""
+        return next((one.advice() for one in self.fields if one.name == "action"), [])
 
     def adding(self, **facts: Unpack[Facts]) -> "ResultRecord":
         """Return the record with further values after those that it has."""
@@ -140,15 +152,18 @@ def merged(*records: ResultRecord | None) -> ResultRecord:
 
 def _fields(facts: Facts) -> Iterator[RecordField]:
     for name, given in cast("Mapping[FieldName, Values]", facts).items():
-        values = [given] if given is None or isinstance(given, str) else given
-        yield RecordField(name=name, label=LABELS[name], values=[value for value in values if value])
+        values = list(filter(None, [given] if given is None or isinstance(given, str | Advice) else given))
+        actions = [action for value in values if isinstance(value, Advice) for action in value.actions]
+        yield RecordField(name=name, label=LABELS[name], values=list(map(str, values)), actions=actions)
 
 
 def _ordered(headline: str, fields: Iterable[RecordField]) -> ResultRecord:
     """Return the fields in the order of display, with each fact once."""
     labels: dict[str, str] = dict(LABELS.items())
     given: dict[str, list[str]] = {}
+    actions: dict[str, dict[str, OfferedAction]] = {}
     for one in fields:
+        actions.setdefault(one.name, {}).update((action.command, action) for action in one.actions)
         labels.setdefault(one.name, one.label)  # a field of a later release comes last
         given.setdefault(one.name, []).extend(one.values)
     # A note has no meaning of its own, so a fact that another field has too stays in that field.
@@ -160,7 +175,8 @@ def _ordered(headline: str, fields: Iterable[RecordField]) -> ResultRecord:
             if (fact := _fact(value)) and not (name == "note" and fact in specific):
                 unique.setdefault(fact, value.strip())
         if unique:
-            found.append(RecordField(name=name, label=label, values=list(unique.values())))
+            values, offered = list(unique.values()), list(actions[name].values())
+            found.append(RecordField(name=name, label=label, values=values, actions=offered))
     return ResultRecord(headline=headline, fields=found)
 
 

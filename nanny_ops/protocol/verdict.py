@@ -1,13 +1,12 @@
 """The health result of a patched target: a level, and reasons whose codes have their level and their texts here."""
 
-import re
-import shlex
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple, cast, get_args
 
 from nanny_ops.protocol import data_loss, held_text, record_text, result_record, search_result
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.agents.kernels import UNPIN, pin_command
 from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -60,7 +59,7 @@ class Code(NamedTuple):
     field: FieldName
     fact: str
     #: They may have the placeholders GUEST, ORDER and PACKAGES.
-    actions: tuple[str, ...] = ()
+    actions: tuple[Advice, ...] = ()
     #: What its actions refer the admin to, where that may be of no use: a guest may lack a snapshot.
     advises: Literal["", "rollback", "order"] = ""
 
@@ -71,8 +70,8 @@ class Code(NamedTuple):
 
     @property
     def remedy(self) -> str:
-        """Return its actions as sentences."""
-        return phrases.sentences(self.actions)
+        """Return its actions as sentences in Markdown."""
+        return phrases.sentences(one.markdown for one in self.actions)
 
 
 def _code(
@@ -80,10 +79,10 @@ def _code(
     words: str,
     name: FieldName,
     fact: str,
-    *actions: str,
+    *actions: str | Advice,
     advises: Literal["", "rollback", "order"] = "",
 ) -> Code:
-    return Code(level, words, name, fact, actions, advises)
+    return Code(level, words, name, fact, tuple(map(Advice.of, actions)), advises)
 
 
 def _as_value(sentence: str) -> str:
@@ -92,12 +91,14 @@ def _as_value(sentence: str) -> str:
     return initial + sentence[1:].removesuffix(".")
 
 
-_ROLL_BACK = "`nanny-ops snapshot rollback GUEST`"
-_DISCARDS = "which discards the changes made since the snapshot"
-_OR_ROLL_BACK = f"or roll back with {_ROLL_BACK}, {_DISCARDS}"
-_SHOW = "`nanny-ops patch show ORDER`"
-_WHY_SKIPPED = f"run {_SHOW} to see why each update was skipped"
-_FIX_OR_WAIT = "fix the cause and patch again, or wait for a newer version; `nanny-ops hold list` shows what is held"
+_ROLL_BACK = Action.ROLL_BACK("GUEST")
+_DISCARDS = ", which discards the changes made since the snapshot"
+_OR_ROLL_BACK = Advice.of("or roll back with ", _ROLL_BACK, _DISCARDS)
+_SHOW = Action.SHOW_PATCH("ORDER")
+_WHY_SKIPPED = Advice.of("run ", _SHOW, " to see why each update was skipped")
+_FIX_OR_WAIT = Advice.of(
+    "fix the cause and patch again, or wait for a newer version; ", Action.LIST_HOLDS(), " shows what is held"
+)
 _OUTCOME_LEVELS: dict[Outcome, Level] = {
     **dict.fromkeys((Outcome.QUARANTINED, Outcome.NOT_REBOOTED), "degraded"),
     **dict.fromkeys((Outcome.UNKNOWN, Outcome.TARGET_LOST, Outcome.TIMED_OUT), "unknown"),
@@ -116,22 +117,25 @@ _OF_OUTCOMES = {
         _OUTCOME_WORDS.get(outcome, "failed"),
         "status",
         _as_value(outcome.meaning),
-        _as_value(outcome.remedy),
+        outcome.advice.as_value(),
     )
     for outcome in Outcome
     if outcome not in GOOD
 }
 _PREPARE = "Put a script that fixes the failure into /etc/nanny-ops/repairs.d in the guest"
 #: The remedies of a release upgrade, where those of a patch name a step or an option that it does not have.
-UPGRADE_REMEDIES: dict[str, str] = {
-    Outcome.ROLLED_BACK: f"{_PREPARE}, and test the script with `nanny-ops release-upgrade run GUEST --rehearse`. "
-    "Or upgrade with `--wait-for-repair 4h`, and repair the guest by hand.",
-    Outcome.REHEARSAL_FAILED: f"{_PREPARE}, and rehearse again.",
-    Outcome.NOT_REBOOTED: "Fix the cause, and reboot the guest with `nanny-ops reboot GUEST`.",
-    Outcome.UNHEALTHY: f"Repair the guest, or roll back with {_ROLL_BACK}.",
-    Outcome.QUARANTINED: "Run `nanny-ops patch GUEST --repair`, and upgrade again.",
-    Outcome.UNPROTECTED: "Fix the cause, or upgrade with `--override no-snapshot`.",
-    Outcome.TARGET_STOPPED: "Start the guest.",
+UPGRADE_REMEDIES: dict[str, Advice] = {
+    Outcome.ROLLED_BACK: Advice.of(
+        f"{_PREPARE}, and test the script with ",
+        Action.TEST_UPGRADE("GUEST"),
+        ". Or upgrade with `--wait-for-repair 4h`, and repair the guest by hand.",
+    ),
+    Outcome.REHEARSAL_FAILED: Advice.of(f"{_PREPARE}, and rehearse again."),
+    Outcome.NOT_REBOOTED: Advice.of("Fix the cause, and reboot the guest with ", Action.REBOOT("GUEST"), "."),
+    Outcome.UNHEALTHY: Advice.of("Repair the guest, or roll back with ", _ROLL_BACK, "."),
+    Outcome.QUARANTINED: Advice.of("Run ", Action.REPAIR("GUEST"), ", and upgrade again."),
+    Outcome.UNPROTECTED: Advice.of("Fix the cause, or upgrade with `--override no-snapshot`."),
+    Outcome.TARGET_STOPPED: Advice.of("Start the guest."),
 }
 CODES: dict[str, Code] = _OF_OUTCOMES | {
     "rollback_failed": _code(
@@ -191,7 +195,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "status",
         "needs repair: the health check passed after the patch, but a service failed later",
         "repair the service",
-        f"or roll back with {_ROLL_BACK}, which first shows what will be discarded",
+        Advice.of("or roll back with ", _ROLL_BACK, ", which first shows what will be discarded"),
         advises="rollback",
     ),
     "down_after_patch": _code(
@@ -230,7 +234,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "failure",
         "the health check could not run",
         "check the services",
-        f"if a service is broken, roll back with {_ROLL_BACK}, {_DISCARDS}",
+        Advice.of("if a service is broken, roll back with ", _ROLL_BACK, _DISCARDS),
         advises="rollback",
     ),
     "moved": _code(
@@ -323,15 +327,21 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "waiting for a snapshot or backup",
         "pending",
         "updates from vendors were skipped, because the guest has no snapshot or backup",
-        "add a backup storage with enough space; to install them without a rollback, run "
-        "`nanny-ops patch GUEST --protect none`",
+        Advice.of(
+            "add a backup storage with enough space; to install them without a rollback, run ",
+            Action.PATCH_WITH_OPTIONS("GUEST", "--protect", "none"),
+        ),
     ),
     "replacement_left": _code(
         "warning",
         "waiting for a package removal",
         "pending",
         "some updates would remove a package",
-        "to allow the removal, run `nanny-ops patch GUEST --dist-upgrade --only PACKAGES`; otherwise hold the update",
+        Advice.of(
+            "to allow the removal, run ",
+            Action.PATCH_WITH_OPTIONS("GUEST", "--dist-upgrade", "--only", "PACKAGES"),
+            "; otherwise hold the update",
+        ),
     ),
     "updates_withheld": _code(
         "warning",
@@ -354,7 +364,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "missing an application update",
         "pending",
         "an application was not updated",
-        f"run {_SHOW} to see why the application was not updated",
+        Advice.of("run ", _SHOW, " to see why the application was not updated"),
         advises="order",
     ),
     "not_verified": _code(
@@ -475,7 +485,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "in need of manual steps after the upgrade",
         "pending",
         "the release upgrade needs manual steps",
-        f"run {_SHOW} to see the steps",
+        Advice.of("run ", _SHOW, " to see the steps"),
         advises="order",
     ),
     "left_out": _code(
@@ -729,7 +739,7 @@ class TargetVerdict:
         is_shown: bool = False,
         is_upgrade: bool = False,
         guest: str = "",
-    ) -> list[str]:
+    ) -> list[Advice]:
         """Return the values of Action for its reasons; ``target`` is ``host`` or a guest such as ``lxc:101``.
 
         ``snapshot`` is that of its patch: empty if there is none, and None if unknown. Without it the advice names the
@@ -737,20 +747,20 @@ class TargetVerdict:
         ``guest`` stands in commands in place of the VMID.
         """
         lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
-        found, names_rollback = list[str](), False
+        found, names_rollback = list[str | Advice](), False
         for reason in self.reasons:
             if reason.code == "no_protection" and target.startswith("host"):  # nanny-ops can protect only guests
                 continue
-            actions = [one.replace("PACKAGES", shlex.quote(",".join(reason.names))) for one in reason.entry.actions]
+            actions = [one.filled({"PACKAGES": ",".join(reason.names)}) for one in reason.entry.actions]
             advises = reason.entry.advises
             if is_upgrade and actions and reason.code in UPGRADE_REMEDIES:
-                actions = [_as_value(UPGRADE_REMEDIES[reason.code])]
+                actions = [UPGRADE_REMEDIES[reason.code].as_value()]
                 advises = "rollback" if reason.code == Outcome.UNHEALTHY else ""
             names_rollback |= advises == "rollback"
             if advises == "rollback" and self.reason("running"):  # the step may be that rollback, or the check after it
-                found.append("wait for the running step to finish, then run 'nanny-ops status'")
+                found.append(Advice.of("wait for the running step to finish, then run ", Action.SHOW_STATUS()))
             elif advises == "rollback" and lacks_snapshot:
-                found += [one for one in actions if _ROLL_BACK not in one] or ["check and repair the system"]
+                found += [one for one in actions if _ROLL_BACK not in one.actions] or ["check and repair the system"]
             elif not (advises == "order" and is_shown):
                 found += actions
         if self.may_go_back and self.repair and self.repair.before_rollback and not self.reason("serves_storage"):
@@ -760,14 +770,9 @@ class TargetVerdict:
         elif self.may_go_back and self.reason("restorable"):
             found.insert(1, "or restore the backup from before the patch")
         guest = guest or target.partition(":")[2] or "HOST"
-        words = {
-            "rollback GUEST": f"rollback {snapshot or guest}",
-            "GUEST": guest,
-            "ORDER": order_id or "ORDER",
-            "`": "'",
-        }
-        placeholders = re.compile("|".join(words))
-        return [placeholders.sub(lambda match: words[match[0]], one) for one in dict.fromkeys(found)]
+        words, rollback = {"GUEST": guest, "ORDER": order_id or "ORDER"}, Action.ROLL_BACK(snapshot or guest)
+        filled = (Advice.of(one).replacing(_ROLL_BACK, rollback).filled(words) for one in found)
+        return list({str(one): one for one in filled}.values())
 
     def remedy(
         self,
@@ -780,9 +785,8 @@ class TargetVerdict:
         guest: str = "",
     ) -> str:
         """Return :meth:`actions` as sentences."""
-        return phrases.sentences(
-            self.actions(target, order_id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=guest)
-        )
+        found = self.actions(target, order_id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=guest)
+        return phrases.sentences(map(str, found))
 
     def summary(self) -> str:
         """Return its worst reason as sentences, without a detail that would repeat what broke."""

@@ -166,7 +166,7 @@ def the_control_plane_is_in_an_unprivileged_container_and_only_the_agent_on_the_
     assert site.inside("systemctl", "is-enabled", *units).split() == ["enabled"] * 3
     assert site.inside("systemctl", "is-active", *units).split() == ["active"] * 3
     assert 'advisory_feeds = "on"' in site.inside("cat", "/etc/nanny-ops/control.toml")
-    assert EMAIL in site.node.must("nanny-ops-admin", "user", "list")
+    assert EMAIL in site.terminal.type("nanny-ops-admin user list")
     assert site.node.must("ls", "/opt").split() == ["nanny-agent"]
     assert "nanny-ops" not in site.node.must("ls", "/var/tmp", "/tmp", "/var/lib", "/usr/share")
     assert "nanny-ops-install" not in site.inside("ls", "/var/tmp")

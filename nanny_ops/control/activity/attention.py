@@ -21,6 +21,7 @@ from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.orders.label import order_label
 from nanny_ops.control.support.shown_text import short, words
 from nanny_ops.protocol import record_text
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.finding import headline
 from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.patch_report import KERNEL_PINNED, OTHER_RELEASE
@@ -57,8 +58,8 @@ class Item:
     state: State | None = None
     #: The number of items for which it stands.
     count: int = 1
-    #: It follows ``detail`` and quotes nobody, so its commands may become buttons.
-    advice: str = ""
+    #: It follows ``detail``.
+    advice: str | Advice = ""
     #: Its kind for programs: the assistant's ``check``, whose values are released.
     topic: str = ""
     #: The ids of the guests, nodes or agents that it counts or names.
@@ -140,7 +141,7 @@ def item_of(fleet: Overview, state: State) -> Item:
         record = state.record.adding(
             note=f'this failure halted the rollout "{short(rollout.name or rollout.id[:16])}"',
             planned="the schedule continues with its next run" if continues else "",
-            action="" if continues else f"resume or abort the rollout; see 'nanny-ops rollout show {rollout.id}'",
+            action="" if continues else Advice.of("resume or abort the rollout; see ", Action.SHOW_ROLLOUT(rollout.id)),
         )
         state = replace(state, tone=state.tone if continues else "bad", record=record)
     detail = "; ".join(line.removesuffix(".") for line in record_text.labelled(state.record))
@@ -300,8 +301,10 @@ def _unread(fleet: Overview) -> Iterator[Item]:
 def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
     if cves.unknown:
         title = f"CVEs unknown for {counted(cves.unknown, *TARGETS)}"
-        detail = "A recent update check or an advisory feed is missing; 'nanny-ops cve targets' lists the targets."
-        yield Item("unknown", "/console/cve-targets", title, advice=detail)
+        advice = Advice.of(
+            "A recent update check or an advisory feed is missing; ", Action.LIST_CVE_TARGETS(), " lists the targets."
+        )
+        yield Item("unknown", "/console/cve-targets", title, advice=advice)
 
 
 def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
@@ -334,7 +337,7 @@ def _host_fixes(fleet: Overview, hosts: Mapping[str, Assessment]) -> Item:
     title = f"Security updates for {counted(len(hosts), 'host')}"
     item = _with_next_run(fleet, Item("bad", AGENTS, title, f"{counted(packages, 'package')} to install."), hosts)
     if item.tone == "bad" and any(host.proxmox is not None for host in hosts.values()):
-        return replace(item, advice="'nanny-ops node patch' plans the update of the nodes.")
+        return replace(item, advice=Advice.of(Action.PATCH_NODES(), " plans the update of the nodes."))
     return item
 
 

@@ -12,6 +12,7 @@ from typing import get_args
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.agents.dialect import NANNYAGENT
 from nanny_ops.protocol.agents.version import MIN_AGENT_TEXT, is_below_minimum
 from nanny_ops.protocol.logic import target_key
@@ -21,7 +22,7 @@ from nanny_ops.protocol.patch_order import PatchOptions
 ALL_KINDS: tuple[str, ...] = get_args(Kind)
 NANNYAGENT_KINDS = ("patch", "reboot", "investigation")
 OUTDATED_KINDS = ("update",)
-HOW_TO_UPGRADE = "run 'nanny-ops join', and paste the resulting line on the node"
+HOW_TO_UPGRADE = Advice.of("run ", Action.JOIN(), ", and paste the resulting line on the node")
 HOW_TO_REPLACE = f"To replace it with nanny-agent, {HOW_TO_UPGRADE}."
 
 

@@ -9,6 +9,7 @@ from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, failure_history
 from nanny_ops.protocol import result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.regression import Regression
@@ -75,7 +76,7 @@ def untested(machine: Machine, progress: Progress) -> ResultRecord:
 def not_in_effect(machine: Machine, progress: Progress, services: Sequence[StaleService]) -> ResultRecord:
     """Return the result of a downgrade that waits for the restart of some services."""
     step = downgrade_offer.verify_step(machine.named)
-    verify = f"after the restart, {step}" if progress.symptoms else f"then test {machine.name} yourself"
+    verify = Advice.of("after the restart, ", step) if progress.symptoms else f"then test {machine.name} yourself"
     return result_record.of(
         f"{_done(progress)}; not yet in effect",
         status=downgrade_effect.still_run([one.name for one in services]),
@@ -92,7 +93,7 @@ def unverified(machine: Machine, progress: Progress, check: StoredOrder, unread_
     elif check.outcome in (*GOOD, Outcome.PARTIAL):
         symptom = _symptom(machine, progress.symptoms[0])
         why, first = _UNVERIFIED.get(symptom.signal, _NOT_SEEN) if symptom else _NOT_SEEN
-        why, action = why.format(symptom and symptom.subject), f"{first}, and then {action}"
+        why, action = why.format(symptom and symptom.subject), Advice.of(f"{first}, and then ", action)
     else:
         why = f"the test after the downgrade did not finish. {check.reason}".strip()
     return result_record.of(
@@ -118,7 +119,7 @@ def fixed(machine: Machine, progress: Progress) -> ResultRecord:
 def not_fixed(machine: Machine, progress: Progress) -> ResultRecord:
     """Return the result of a downgrade after which a failure continues."""
     partly = "the downgrade fixed one failure, but another failure continues"
-    listing = f"to list the other recent updates, run '{downgrade_offer.command(machine.named)}'"
+    listing = Advice.of("to list the other recent updates, run ", Action.DOWNGRADE(machine.named))
     return result_record.of(
         f"{_done(progress)}, but the failure continues",
         status=partly if progress.guilty else "the downgrade did not fix the failure",
@@ -134,8 +135,10 @@ def _done(progress: Progress) -> str:
     return f"{facts.sources(progress.downgraded) or 'nothing'} downgraded"
 
 
-def _if_in_vain(machine: Machine, progress: Progress) -> str:
-    return f"if the downgrade did not help, {facts.undo(machine, progress.on_trial)}" if progress.on_trial else ""
+def _if_in_vain(machine: Machine, progress: Progress) -> Advice | None:
+    if not progress.on_trial:
+        return None
+    return Advice.of("if the downgrade did not help, ", facts.undo(machine, progress.on_trial))
 
 
 def _symptom(machine: Machine, key: str) -> Regression | None:

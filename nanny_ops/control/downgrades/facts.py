@@ -10,6 +10,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, patch_story
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import record_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import NAMED_CVES
 from nanny_ops.protocol.image_name import short
@@ -68,7 +69,7 @@ def missing_fixes(progress: Progress, updates: Sequence[RecentUpdate], until: st
 def of_restarts(machine: Machine, progress: Progress) -> ResultRecord:
     """Return the restarted services, and the programs that run the newer version until a reboot."""
     record = result_record.of(restarted=first_of(progress.restarted, downgrade_effect.NAMED))
-    reboot = f"run 'nanny-ops reboot {machine.named}' when convenient"
+    reboot = Advice.of("run ", Action.REBOOT(machine.named), " when convenient")
     if others := [name for name in progress.not_restarted if name not in progress.waits_for]:
         record = record.adding(note=f"{downgrade_effect.still_run(others)} until a restart", action=reboot)
     if progress.needs_reboot:
@@ -82,7 +83,7 @@ def of_earlier_downgrades(machine: Machine, progress: Progress) -> ResultRecord:
     others = [one for one in machine.downgraded if one.source not in own and downgrade_offer.is_plain_name(one.source)]
     return result_record.of(
         note=[f"the earlier downgrade of {one.source} is still in place" for one in others],
-        action=[f"if the downgrade of {one.source} is not needed, {undo(machine, [one])}" for one in others],
+        action=[Advice.of(f"if the downgrade of {one.source} is not needed, ", undo(machine, [one])) for one in others],
     )
 
 
@@ -90,14 +91,14 @@ def of_failed_patch(tx: Tx, patch: StoredOrder, subject: str) -> ResultRecord:
     """Return how a patch of a downgrade failed, with the data that its rollback discarded."""
     told = patch_story.of(tx, patch, patch_verdict.of(patch)).as_record().only("failure", "log", "data_loss")
     why = "" if told.values("failure") or not patch.reason else f": {patch.reason}"
-    details = f"for details, run 'nanny-ops patch show {patch.id}'"
+    details = Advice.of("for details, run ", Action.SHOW_PATCH(patch.id))
     return result_record.merged(result_record.of(failure=f"{subject} failed{why}", action=details), told).replacing("")
 
 
-def undo(machine: Machine, updates: Sequence[RecentUpdate]) -> str:
+def undo(machine: Machine, updates: Sequence[RecentUpdate]) -> Advice:
     """Return the instruction that installs downgraded updates again."""
-    again = downgrade_offer.reinstall_command(machine.named, updates, is_excluded=machine.is_excluded)
-    return f"reinstall the update with '{again}'"
+    again = downgrade_offer.reinstall_action(machine.named, updates, is_excluded=machine.is_excluded)
+    return Advice.of("reinstall the update with ", again)
 
 
 def _missing_fix(update: RecentUpdate, cves: Sequence[str], until: str) -> str:

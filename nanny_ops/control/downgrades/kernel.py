@@ -15,9 +15,9 @@ from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import downgrade_offer
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import result_record
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.agents.kernels import KERNEL, pin_command
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
@@ -70,12 +70,13 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
         text = kernel_pin.describe(pin, machine.name, running, is_standalone=machine.agent.cluster_pk is None)
         notes = ["A kernel is already pinned, and that pin stays.", text]
         return KernelPlan(kernel=pin.kernel, is_pinned=True, warnings=[], notes=notes)
+    boot = _boot_action(machine).quoted
     return KernelPlan(
         kernel=kernels.previous,
         warnings=[f"With the kernel {kernels.previous}, the node misses the security fixes of all newer kernels."],
         notes=[
             f"The node checks that it can boot the kernel {kernels.previous}, and pins that kernel.",
-            f"No package is changed, and the node is not rebooted. To reboot it afterwards, run '{_command(machine)}'.",
+            f"No package is changed, and the node is not rebooted. To reboot it afterwards, run {boot}.",
         ],
     )
 
@@ -93,7 +94,7 @@ def offer(machine: Machine) -> list[str]:
     kernels = machine.agent.node_kernels
     if machine.target.vmid is not None or kernels is None or kernels.pin or kernels.admin_pin or not kernels.previous:
         return []
-    return [f"To downgrade to the kernel {kernels.previous}, run '{downgrade_offer.command(machine.named)} {KERNEL}'."]
+    return [f"To downgrade to the kernel {kernels.previous}, run {Action.DOWNGRADE(machine.named, KERNEL).quoted}."]
 
 
 def advance(run: ParentOrder) -> None:
@@ -154,11 +155,12 @@ def _pinned(machine: Machine, kernel: str, *, is_new: bool) -> ResultRecord:
     record = result_record.of(
         f"{headline}; reboot required", status=f"the node runs the kernel {running} until its next reboot"
     )
-    return record.adding(action=[f"to boot the pinned kernel, run '{_command(machine)}'", _MAINTENANCE, removal])
+    boot = _boot_action(machine)
+    return record.adding(action=[Advice.of("to boot the pinned kernel, run ", boot), _MAINTENANCE, removal])
 
 
-def _command(machine: Machine) -> str:
-    return kernel_pin.boot_command(machine.name, is_standalone=machine.agent.cluster_pk is None)
+def _boot_action(machine: Machine) -> OfferedAction:
+    return kernel_pin.boot_action(machine.name, is_standalone=machine.agent.cluster_pk is None)
 
 
 def _as_update(running: str, previous: str) -> RecentUpdate:

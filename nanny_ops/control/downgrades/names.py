@@ -13,13 +13,14 @@ from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
+from nanny_ops.control.patching.failure import recent_updates
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import downgrade, image_name, updater
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.agents.kernels import KERNEL
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
@@ -186,5 +187,5 @@ def _unknown(machine: Machine, name: str) -> str:
     known = {word for one in machine.updates for word in (one.source, *(package.name for package in one.packages))}
     close = difflib.get_close_matches(name, known, n=1) or sorted(word for word in known if name in word)
     hint = f" Did you mean {close[0]}?" if close else ""
-    listing = downgrade_offer.command(machine.named)
+    listing = Action.DOWNGRADE(machine.named).command
     return f"{machine.name} has no recent update of {name!r}.{hint} '{listing}' lists the recent updates."

@@ -175,7 +175,7 @@ def _offer(tx: Tx, machine: Machine) -> downgrade_offer.Offer:
 def _next_steps(tx: Tx, machine: Machine, listed: DowngradePlan) -> list[str]:
     notes = []
     for update in machine.downgraded:
-        again = downgrade_offer.reinstall_command(machine.named, [update], is_excluded=machine.is_excluded)
+        again = downgrade_offer.reinstall_action(machine.named, [update], is_excluded=machine.is_excluded).command
         notes.append(f"{update.source} is downgraded. To install the update again, run '{again}'.")
     if refusal := patch_downgrade.obstacle(tx, machine.agent, str(machine.target.vmid or "host")):
         return [*notes, refusal]

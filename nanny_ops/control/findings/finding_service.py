@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import store as finding_store
 from nanny_ops.control.findings.store import StoredFinding
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.finding import TOPICS, Finding, FindingGap, FindingKind
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
@@ -71,7 +72,8 @@ def _to_response(row: StoredFinding, now: datetime) -> Finding:
         object_id=row.object_id,
         name=row.name,
         detail=row.detail,
-        advice=TOPICS[row.kind].advice,
+        advice=str(TOPICS[row.kind].advice),
+        actions=Advice.of(TOPICS[row.kind].advice).actions,
         path=row.path,
         first_seen_at=stamp(row.first_seen_at),
         resolved_at=stamp_optional(row.resolved_at),

@@ -28,6 +28,7 @@ from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.held_back import HOLDS
 from nanny_ops.control.reports.target_item import verdict_of
 from nanny_ops.protocol import data_loss, record_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
@@ -124,7 +125,7 @@ def _of_entry(told: Told) -> State:
     tone: Tone = "warn" if entry.needs_attention else "ok"
     if verdict.level in DOWN or (attempt.mark == Mark.FAILED and item.tone == "bad"):
         tone = "bad"
-    record = item.record or result_record.of(item.status, note=item.lines, action=item.advice)
+    record = item.record or result_record.of(item.status, note=item.lines, action=item.offered())
     if attempt.machine.is_stopped and is_undone:
         record = record.replacing(status="stopped")
     fixes = [text.partition(" ")[0] for text in entry.target.security] if is_undone else []
@@ -179,7 +180,7 @@ def _of_undone(undone: UndoneFixes) -> State:
     record = result_record.of(
         f"{counted(len(versions), 'security update')} held",
         held=[f"{held_versions.describe(some)}, {cause}" for cause, some in by_cause.items() if some],
-        action="release each security update that did not cause the failure; see 'nanny-ops hold list'",
+        action=Advice.of("release each security update that did not cause the failure; see ", Action.LIST_HOLDS()),
     )
     return State(
         machine=machine,
@@ -239,4 +240,4 @@ def _of_search(machine: Machine, today: TargetStory, told: Story, search: Runnin
 def _printable(record: ResultRecord) -> ResultRecord:
     """Return a record with bounded values and without known secrets. An action quotes no guest, and stays whole."""
     facts = record_text.converted(record, lambda text: wording.line(text, wording.LONG_LINE))
-    return facts.replacing(action=record.values("action"))
+    return facts.replacing(action=record.advice())

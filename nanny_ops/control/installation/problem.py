@@ -4,6 +4,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal
 
+from nanny_ops.protocol.action import Advice
+
 #: The gravest first.
 Tone = Literal["bad", "warn", "unknown"]
 AT_ONCE = timedelta()
@@ -22,8 +24,7 @@ class Problem:
     title: str
     #: It may quote an agent or a server.
     cause: str = ""
-    #: It quotes neither, so the console makes buttons of its commands.
-    advice: str = ""
+    advice: str | Advice = ""
     #: A page of the console.
     path: str = "/console"
     since: datetime | str | None = None

@@ -21,6 +21,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import result_record
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.operation import OPEN, Outcome
 
 log = structlog.get_logger()
@@ -51,7 +52,7 @@ def _state_of(tx: Tx, order: StoredOrder) -> SearchProgress | None:
     source = progress.waiting[:1] if progress.step == "downgrade" else []
     current = {one.source: one for one in (*progress.on_trial, *(one for one in known if one.source in source))}
     named, is_excluded = (machine.named, machine.is_excluded) if machine else (spec.name, spec.ignore_exclusion)
-    command = downgrade_offer.command(named, "--search", *(["--ignore-exclusion"] if is_excluded else []))
+    command = Action.SEARCH(named, *downgrade_offer.overriding(is_excluded=is_excluded)).command
     return SearchProgress(candidates=list(current.values()), expected=source, ending=_ending(progress, command))
 
 

@@ -44,6 +44,7 @@ from nanny_ops.control.patching.failure import downgrade_offer, pinned_fixes, pi
 from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol import data_loss, kept_state
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
@@ -309,7 +310,7 @@ def _effects(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
         "The guest's configuration in Proxmox VE is rolled back too.",
         power.get(guest.status, "If the guest runs, it is shut down and started again."),
         f"The updates installed since the snapshot are undone{named}.",
-        "Recent updates are then held; see 'nanny-ops hold list'.",
+        "Recent updates are then held.",
     ]
 
 
@@ -328,7 +329,7 @@ def _warnings(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
     if downgrade_offer.of(tx, TargetId(guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
         warnings.append(
-            f"To downgrade only the faulty update without a rollback, run '{downgrade_offer.command(named)}'."
+            f"To downgrade only the faulty update without a rollback, run {Action.DOWNGRADE(named).quoted}."
         )
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")

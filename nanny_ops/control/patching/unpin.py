@@ -166,7 +166,9 @@ def after_exclusion(tx: Tx, guest: Guest, now: datetime) -> str:
     sentences.append(remove_now(tx, guest.team_id, [place], now))
     if held:
         named = naming.in_command(tx, guest.team_id, *place)
-        command = held_versions.release_command([(held[0].split("=")[0], held[0].split("=")[1])], "--guest", named)
+        command = held_versions.release_action(
+            [(held[0].split("=")[0], held[0].split("=")[1])], "--guest", named
+        ).command
         sentences.append(f"Held versions stay pinned: {first_of(held, NAMED)}. To release one, run: {command}")
     return " ".join(filter(None, sentences))
 

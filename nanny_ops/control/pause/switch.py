@@ -10,10 +10,11 @@ from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.pause import PauseRequest
 from nanny_ops.protocol.text.clock import parse_stamp, stamp_optional
 
-HOW_TO_END = "To allow changes again, run 'nanny-ops resume'."
+HOW_TO_END = Advice.of("To allow changes again, run ", Action.END_PAUSE(), ".")
 
 
 def pause(tx: Tx, person: Person, request: PauseRequest, now: datetime) -> None:

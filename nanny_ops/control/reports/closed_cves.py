@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.target_item import NAMED
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, guests_and_hosts
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -24,8 +25,12 @@ def items(tx: Tx, team_id: str, patches: Sequence[Child]) -> Iterator[ReportItem
     if closed := [row for row in found if row.closed_as == "fixed"]:
         yield replace(_item(closed), status="closed", tone="ok")
     if waiting := [row for row in found if row.closed_at is None]:
-        advice = "Services may still run the vulnerable version. 'nanny-ops cve show CVE' lists what to restart."
-        yield replace(_item(waiting), status=STILL_OPEN, tone="warn", advice=advice)
+        advice = Advice.of(
+            "Services may still run the vulnerable version. ",
+            Action.SHOW_CVE(waiting[0].cve),
+            " lists what to restart.",
+        )
+        yield replace(_item(waiting), status=STILL_OPEN, tone="warn").with_advice(advice)
     # Matching follows a patch within minutes, but a message may be sent before.
     began = {patch.place: patch.started_at for patch in patches if patch.started_at}
     late = [
@@ -42,7 +47,9 @@ def brief(item: ReportItem) -> ReportItem:
     if not item.status:
         return replace(item, name="The CVE status after some patches is not evaluated yet", lines=[])
     if item.status == STILL_OPEN:
-        return replace(item, name=f"Fix installed, restart required: {item.name}", status="", lines=[], advice="")
+        return replace(item, name=f"Fix installed, restart required: {item.name}", status="", lines=[]).with_advice(
+            Advice()
+        )
     return replace(item, name=f"Fixed: {item.name}", status="", lines=[])
 
 

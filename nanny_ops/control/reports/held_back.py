@@ -25,6 +25,7 @@ from nanny_ops.control.rollouts.store import rollout_plan_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import held_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -113,7 +114,9 @@ class HeldItems:
             return item
         if earlier := sorted(self.own[key] - told):
             held = f"{join_names(earlier)}, after another failure"
-            note = "'nanny-ops hold list' shows the reason of each hold, and 'nanny-ops hold remove' ends a hold"
+            note = Advice.of(
+                Action.LIST_HOLDS(), " shows the reason of each hold, and ", Action.RELEASE_HOLD(), " ends a hold"
+            )
             return item.with_record(_record_of(item).only("action").adding(held=held, note=note))
         return None
 
@@ -257,7 +260,7 @@ def _stopped_and_broken(
         if guest is None or left_out.get((target, guest.name)) != "stopped":
             continue
         named = naming.in_command(tx, subject.team_id, scope, target)
-        exclude = f"if the guest is meant to stay stopped, run 'nanny-ops guest exclude {named}'"
+        exclude = Advice.of("if the guest is meant to stay stopped, run ", Action.EXCLUDE_GUEST(named))
         record = today.story.as_record().adding(action=exclude)
         items[target, guest.name] = _of_story(guest.name, f"not running, {today.condition.words}", record)
     return items
@@ -309,7 +312,7 @@ def _held(own: FailureHistory, held: list[PlannedPackage], where: tuple[str, str
         cause=held_text.causes(proofs),
         held=held_versions.held(own, proofs),
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
-        note=f"to try again, run: {held_versions.release_command(blamed)}" if blamed else None,
+        note=Advice.of("to try again, run: ", held_versions.release_action(blamed)) if blamed else None,
         planned=held_versions.OTHERS_CONTINUE,
     )
     if undone := [item for item in held if (item.name, item.version) not in proofs]:
@@ -326,6 +329,6 @@ def _undone(own: FailureHistory, packages: Sequence[PlannedPackage], where: tupl
     has_fix = any(item.security for item in packages)
     return result_record.of(
         held=held_versions.undone(versions, own.downgraded),
-        note=f"to remove {which}: {held_versions.release_command(versions[:1], *where)}",
+        note=Advice.of(f"to remove {which}: ", held_versions.release_action(versions[:1], *where)),
         action="remove the hold of each security update that did not cause the problem" if has_fix else None,
     )

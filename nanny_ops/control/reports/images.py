@@ -6,6 +6,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.target_item import NAMED
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.views.upkeep import UpkeepRow
@@ -28,5 +29,5 @@ def unchecked(tx: Tx, children: Sequence[Child], rows: Sequence[UpkeepRow]) -> I
     if names := sorted(name for _, name in guests):
         part = "Some" if any(orders[order_id] in guests for order_id in pulled) else "The"
         name = f"{part} container images of {counted(len(names), 'guest')} are not checked for updates"
-        advice = "To check images for updates, run 'nanny-ops image enable'."
-        yield ReportItem(name=name, lines=[first_of(names, NAMED)], advice=advice)
+        advice = Advice.of("To check images for updates, run ", Action.ENABLE_IMAGES(), ".")
+        yield ReportItem(name=name, lines=[first_of(names, NAMED)]).with_advice(advice)

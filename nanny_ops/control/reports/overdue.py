@@ -11,6 +11,7 @@ from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.report import ReportItem, ReportTarget, guests_and_hosts
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -29,9 +30,8 @@ def overdue_cves(tx: Tx, reader: Person, settings: Settings, now: datetime) -> I
             name=f"{counted(len(found), 'CVE is', 'CVEs are')} overdue",
             tone="warn",
             lines=[first_of(names, NAMED)],
-            advice=f"'nanny-ops cve show {found[0].cve}' lists the affected hosts and guests.",
             path="/console/cve-report?status=overdue",
-        )
+        ).with_advice(Advice.of(Action.SHOW_CVE(found[0].cve), " lists the affected hosts and guests."))
 
 
 def behind(tx: Tx, subject: Subject, targets: Sequence[ReportTarget]) -> set[tuple[str, str]]:

@@ -42,6 +42,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol import verdict as verdicts
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.logic import not_running, trial_text
 from nanny_ops.protocol.maintenance import MaintenanceNode
@@ -73,6 +74,8 @@ class _Parts:
     entries: list[Entry]
     #: What has stopped the work as a whole.
     stops: list[ReportItem]
+    #: Whether the run can be resumed as it is.
+    needs_no_fix: bool
     held: HeldItems
     overdue: list[ReportItem]
     cves: list[ReportItem]
@@ -179,6 +182,7 @@ def _gather(
     return _Parts(
         entries=entries,
         stops=list(stops.items(tx, subject, is_explained=any(entry.has_halted for entry in entries))),
+        needs_no_fix=stops.needs_no_fix(tx, subject),
         held=held,
         overdue=list(overdue.overdue_cves(tx, reader, settings, now)),
         cves=list(closed_cves.items(tx, subject.team_id, patches)),
@@ -215,7 +219,8 @@ def _summary(parts: _Parts) -> list[ReportSection]:
     """Return the sections of the summary; the first has what needs attention, and may be empty."""
     entries = parts.entries
     halt = parts.stops[0] if parts.stops and any(entry.has_halted for entry in entries) else None
-    attention = _with_stops(report_summary.attention(entries, halt), parts.stops[1:] if halt else parts.stops, entries)
+    troubled = report_summary.attention(entries, halt, needs_no_fix=parts.needs_no_fix)
+    attention = _with_stops(troubled, parts.stops[1:] if halt else parts.stops, entries)
     closed = [closed_cves.brief(item) for item in parts.cves if item.tone == "ok"]
     also = [
         *report_summary.untouched(entries),
@@ -286,9 +291,8 @@ def _attention(parts: _Parts) -> list[ReportItem]:
     plain = [entry for entry in entries if not entry.has_own_item]
     if waiting := [entry.target for entry in plain if entry.has_open_fixes]:
         hosts = sum(item.target == "host" for item in waiting)
-        found.append(
-            replace(_waiting([item.name for item in waiting], hosts), advice=phrases.sentence(own_item.INSTALL_FIXES))
-        )
+        advice = Advice.restored(phrases.sentence(str(own_item.INSTALL_FIXES)), own_item.INSTALL_FIXES.actions)
+        found.append(_waiting([item.name for item in waiting], hosts).with_advice(advice))
     return [*found, *overdue.unpatched([entry.target for entry in plain if entry.is_behind]), *parts.overdue]
 
 
@@ -450,7 +454,7 @@ def _finding(found: Sequence[Finding]) -> ReportItem:
     lines = [first_of([item.name for item in found], NAMED)] if found[1:] else [found[0].detail]
     name, path = headline(kind, found[0].name, len(found)), f"/console/findings?kind={kind}"
     path = "/console/release-upgrades" if kind == "end_of_life" else path
-    return ReportItem(name=name, tone="warn", lines=lines, advice=found[0].advice, path=path)
+    return ReportItem(name=name, tone="warn", lines=lines, advice=found[0].advice, actions=found[0].actions, path=path)
 
 
 def _outlook(tx: Tx, subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
@@ -486,5 +490,5 @@ def _clean(item: ReportItem, zone: tzinfo | None) -> ReportItem:
         )
     record = record_text.in_zone(item.record, zone)
     # An action may be long, since it lists all that a command destroys.
-    actions = [wording.line(text, wording.LONG_LINE) for text in record.values("action")]
-    return item.with_record(record_text.converted(record, clean).replacing(action=actions))
+    actions = record_text.converted(record.only("action"), lambda text: wording.line(text, wording.LONG_LINE))
+    return item.with_record(record_text.converted(record, clean).replacing(action=actions.advice()))

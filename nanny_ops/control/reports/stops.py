@@ -7,11 +7,11 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.maintenance import guest, trial
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
-from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import work
 from nanny_ops.protocol import result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.result_record import ResultRecord
@@ -20,34 +20,32 @@ from nanny_ops.protocol.verdict import Tone
 
 
 class Stop(NamedTuple):
-    """How a report describes a state. An action may contain ``{kind}``, ``{id}`` and ``{schedule}``."""
+    """How a report describes a state. ``planned`` may contain ``{kind}``, and an action ID and SCHEDULE."""
 
     word: str
     tone: Tone
     planned: str = ""
-    actions: tuple[str, ...] = ()
+    actions: tuple[str | Advice, ...] = ()
 
 
-_RUN_NOW = "to start the schedule now, run 'nanny-ops schedule run {schedule}'"
-_ABORTS = {
-    "rollout": "or cancel the remaining patches with 'nanny-ops rollout abort {id}'",
-    "maintenance": "or migrate all guests back and end the maintenance with 'nanny-ops maintenance abort {id}'",
-}
-_CONTINUE = "continue with"
-_RESUME = (_CONTINUE + " 'nanny-ops {kind} resume {id}'", "{abort}")
-_AFTER_FAILURE = ("fix the cause, then continue with 'nanny-ops {kind} resume {id}'", "{abort}")
+_RUN_NOW = Advice.of("to start the schedule now, run ", Action.RUN_SCHEDULE("SCHEDULE"))
+_RESUME_ROLLOUT = Action.RESUME_ROLLOUT("ID")
+_ABORT = Advice.of("or cancel the remaining patches with ", Action.ABORT_ROLLOUT("ID"))
+_END_MAINTENANCE = Advice.of("or migrate all guests back and end the maintenance with ", Action.ABORT_MAINTENANCE("ID"))
+_RESUME = (Advice.of("continue with ", _RESUME_ROLLOUT), _ABORT)
+_AFTER_FAILURE = (Advice.of("fix the cause, then continue with ", _RESUME_ROLLOUT), _ABORT)
+_SEE_RESULTS = Advice.of("run ", Action.LIST_PATCHES(), " to see the results that the agents delivered")
+_APPROVE = Advice.of("to review and approve the plan, run ", Action.APPROVE_ROLLOUT("ID"))
 _WAITS = "no further patch starts until you resume or abort the {kind}"
 #: The states of a run or its parent that need attention.
 STOPS = {
     "missed": Stop("missed", "bad", "the schedule runs again in its next window", (_RUN_NOW,)),
-    "lost": Stop("", "warn", actions=("run 'nanny-ops patch list' to see the results that the agents delivered",)),
+    "lost": Stop("", "warn", actions=(_SEE_RESULTS,)),
     "blocked": Stop("blocked", "bad", "no patch starts until you resume or abort the earlier {kind}", _RESUME),
     "failed": Stop("failed", "bad", actions=("fix the cause of the failure",)),
     "halted": Stop("halted", "bad", f"{_WAITS}, not even in a later window", _AFTER_FAILURE),
     "paused": Stop("paused", "warn", _WAITS, _RESUME),
-    "awaiting_approval": Stop(
-        "awaits approval", "warn", actions=("to review and approve the plan, run 'nanny-ops rollout approve {id}'",)
-    ),
+    "awaiting_approval": Stop("awaits approval", "warn", actions=(_APPROVE,)),
     "expired": Stop("not approved", "bad", actions=("approve the next plan before its window opens",)),
     "aborted": Stop("aborted", "warn"),
 }
@@ -71,16 +69,16 @@ def items(tx: Tx, subject: Subject, *, is_explained: bool) -> Iterator[ReportIte
     """Yield what stopped the run; ``is_explained`` if the item of a guest or host states the cause of a halt."""
     parent, run = subject.parent, subject.run
     path = f"/console/{parent.kind}s/{parent.id}" if parent else f"/console/schedules/{run and run.schedule_id}"
-    state, reason = (run.state, run.reason) if run and run.state in STOPS else (subject.state, "")
+    state, reason = _state(subject)
     cause = parent.reason if parent and not is_explained else ""
     failure = [reason or cause]
     if parent is not None and state == "blocked":
         failure = [f"the {parent.kind} of an earlier window is {subject.state}", cause]
-    nodes = maintenance_store.progress_of(parent).nodes if parent and parent.kind == "maintenance" else []
+    nodes = _nodes(subject)
     left = _not_restored(tx, nodes)
     if state in STOPS:
         notes = [phrases.value(text) for text in (*trial.warnings(nodes), *left) if text not in " ".join(failure)]
-        record = _record(tx, subject, _stop(state, nodes)).adding(status=_node_states(nodes), note=notes)
+        record = _record(subject, _stop(tx, subject, state, nodes)).adding(status=_node_states(nodes), note=notes)
         record = record.adding(failure=failure) if STOPS[state].tone == "bad" else record.adding(status=failure)
         yield ReportItem(name=subject.label, tone="bad" if left else STOPS[state].tone, path=path).with_record(record)
     elif left:
@@ -99,31 +97,48 @@ def blocks_schedule(tx: Tx, subject: Subject) -> bool:
     )
 
 
-def needs_no_fix(halt: ResultRecord) -> bool:
-    """Return whether the record of a halt advises to resume the run as it is."""
-    return any(action.startswith(_CONTINUE) for action in halt.values("action"))
+def needs_no_fix(tx: Tx, subject: Subject) -> bool:
+    """Return whether the report advises to resume the run as it is."""
+    state, _ = _state(subject)
+    return state in STOPS and _stop(tx, subject, state, _nodes(subject)).actions == _RESUME
 
 
-def _stop(state: str, nodes: Sequence[MaintenanceNode]) -> Stop:
+def _state(subject: Subject) -> tuple[str, str]:
+    """Return the state to describe, and its reason if that is the run's own."""
+    run = subject.run
+    return (run.state, run.reason) if run and run.state in STOPS else (subject.state, "")
+
+
+def _nodes(subject: Subject) -> Sequence[MaintenanceNode]:
+    parent = subject.parent
+    return maintenance_store.progress_of(parent).nodes if parent and parent.kind == "maintenance" else []
+
+
+def _stop(tx: Tx, subject: Subject, state: str, nodes: Sequence[MaintenanceNode]) -> Stop:
     """Return the description of a state. A node that has pinned its old kernel leaves no cause to fix."""
+    if subject.schedule and subject.parent and work.is_replaced(tx, subject.schedule, subject.parent):
+        return STOPS[state]._replace(planned=CONTINUES, actions=(_RUN_NOW,))
     is_pinned = any(node.drained and node.unconfirmed_trial and node.unconfirmed_trial.pinned for node in nodes)
     return STOPS[state]._replace(actions=_RESUME) if state == "halted" and is_pinned else STOPS[state]
 
 
-def _record(tx: Tx, subject: Subject, stop: Stop) -> ResultRecord:
+def _record(subject: Subject, stop: Stop) -> ResultRecord:
     parent = subject.parent
-    if subject.schedule and parent and work.is_replaced(tx, subject.schedule, parent):
-        stop = stop._replace(planned=CONTINUES, actions=(_RUN_NOW,))
-    values = _placeholders(parent) | {"schedule": subject.run.schedule_id if subject.run else ""}
-    if subject.schedule and subject.schedule.name.replace("-", "").replace("_", "").isalnum():
-        values["schedule"] = subject.schedule.name  # such a name needs no quotes
-    actions = [action.format_map(values) for action in stop.actions]
-    return result_record.of(stop.word, planned=stop.planned.format_map(values), action=actions)
-
-
-def _placeholders(parent: StoredOrder | None) -> dict[str, str]:
     kind, key = (parent.kind, parent.id) if parent else ("rollout", "ID")
-    return {"kind": kind, "id": key, "abort": _ABORTS[kind].format(id=key)}
+    values = {"ID": key, "SCHEDULE": subject.run.schedule_id if subject.run else ""}
+    if subject.schedule and subject.schedule.name.replace("-", "").replace("_", "").isalnum():
+        values["SCHEDULE"] = subject.schedule.name  # such a name needs no quotes
+    actions = [
+        (_of_maintenance(one) if kind == "maintenance" else Advice.of(one)).filled(values) for one in stop.actions
+    ]
+    return result_record.of(stop.word, planned=stop.planned.format(kind=kind), action=actions)
+
+
+def _of_maintenance(action: str | Advice) -> Advice:
+    """Return the counterpart of an action for a rollout."""
+    if action == _ABORT:
+        return _END_MAINTENANCE
+    return Advice.of(action).replacing(_RESUME_ROLLOUT, Action.RESUME_MAINTENANCE("ID"))
 
 
 def _node_states(nodes: Sequence[MaintenanceNode]) -> list[str]:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from nanny_ops.control.patching.chosen_holds import Held
-from nanny_ops.control.reports import patched, stops
+from nanny_ops.control.reports import patched
 from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.ends.entry import PENDING, Entry
 from nanny_ops.control.reports.held_back import Spared, in_brief
@@ -26,25 +26,25 @@ NAMED = 3
 _LEFT_OUT = {"excluded": "Not selected", "stopped": "Not running", "gone": "No longer found"}
 
 
-def attention(entries: Sequence[Entry], halt: ReportItem | None) -> list[ReportItem]:
+def attention(entries: Sequence[Entry], halt: ReportItem | None, *, needs_no_fix: bool = False) -> list[ReportItem]:
     """Return an item for each target that needs attention, the worst first, and one for all with the same trouble.
 
-    ``halt`` is added to the item of the first target that caused the halt.
+    ``halt`` is added to the item of the first target that caused it; with ``needs_no_fix``, its actions come first.
     """
     troubled = sorted((entry for entry in entries if entry.needs_attention), key=lambda entry: entry.rank)
     items = [own_item.brief(entry) for entry in troubled]
     if halt is not None and halt.record is not None:
         at = next(at for at, entry in enumerate(troubled) if entry.has_halted)
-        items[at] = items[at].with_record(_with_halt(items[at], halt.record))
+        items[at] = items[at].with_record(_with_halt(items[at], halt.record, needs_no_fix=needs_no_fix))
     return _merged(list(zip(troubled, items, strict=True)))
 
 
-def _with_halt(item: ReportItem, halt: ResultRecord) -> ResultRecord:
+def _with_halt(item: ReportItem, halt: ResultRecord, *, needs_no_fix: bool) -> ResultRecord:
     own = result_record.merged(item.record)
     if halt.values("status") and not own.values("failure"):  # Status will list the nodes of a maintenance
         own = own.replacing(status=None, failure=[f"{item.name}: {one}" for one in own.values("status")])
     own = own.adding(note="this failure halted the run")
-    if stops.needs_no_fix(halt):  # the run waits for this decision; the target's own advice is for later
+    if needs_no_fix:  # the run waits for this decision; the target's own advice is for later
         own = result_record.merged(own.replacing(action=None), halt.only("action"), own.only("action"))
     return result_record.merged(own, halt.only("status", "note", "planned", "action"))
 

@@ -133,7 +133,7 @@ def test_an_alert_quotes_the_obstacle_and_says_how_to_allow_a_rollback() -> None
     )
     verdict = judge(Facts(patch=alert))
     assert "the guest's current state cannot be kept: the pool is full" in verdict.as_text()
-    assert any("free space" in one for one in verdict.actions("lxc:101", "patch-1", "nanny-1"))
+    assert any("free space" in str(one) for one in verdict.actions("lxc:101", "patch-1", "nanny-1"))
 
 
 def test_a_recovery_command_is_whole_or_absent() -> None:

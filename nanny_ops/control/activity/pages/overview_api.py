@@ -93,7 +93,7 @@ def _record(item: attention.Item, control: Control) -> Attention:
     return Attention(
         tone=item.tone,
         title=item.title,
-        detail=" ".join(filter(None, [item.detail, item.advice])),
+        detail=" ".join(filter(None, [item.detail, str(item.advice)])),
         url=control.public_url + item.url,
         target_id=item.state.machine.id if item.state else "",
         record=item.state.record if item.state else None,

@@ -11,7 +11,6 @@ from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, Searc
 from nanny_ops.control.downgrades.search import bisection, failures, ordering, texts, trials
 from nanny_ops.control.patching import hold, image
 from nanny_ops.control.patching.failure import (
-    downgrade_offer,
     downgrade_search,
     failure_history,
     regressions,
@@ -20,6 +19,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import probe_text
@@ -97,7 +97,7 @@ def _scope(
         skipped = f" Skipped: {texts.skipped(left_out)}." if left_out else ""
         raise Conflict(
             f"{machine.name} has no recent update that a search can test.{skipped} "
-            f"To list the updates, run '{downgrade_offer.command(machine.named)}'. "
+            f"To list the updates, run {Action.DOWNGRADE(machine.named).quoted}. "
             f"To look for another cause, run 'nanny-ops investigate {machine.named}'."
         )
     return downgrade_search.Scope(found.tried, left_out)

@@ -1,6 +1,5 @@
 """Each end of a search, as a record."""
 
-import shlex
 from collections.abc import Collection, Sequence
 from datetime import timedelta
 
@@ -10,6 +9,7 @@ from nanny_ops.control.downgrades.progress import Progress, SearchProgress
 from nanny_ops.control.downgrades.search import texts
 from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, downgrade_search
 from nanny_ops.protocol import result_record
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -26,8 +26,8 @@ _HEALTH = {
 }
 #: By the reason for which a search leaves updates out: how to test them.
 _WAYS = {
-    downgrade_search.VENDOR: "to test {} too, check that the older version can read the present data, and run '{}'",
-    downgrade_search.HELD: "to test {} too, remove the hold, and run '{}'",
+    downgrade_search.VENDOR: "to test {} too, check that the older version can read the present data",
+    downgrade_search.HELD: "to test {} too, remove the hold",
     downgrade_search.NO_DOWNGRADE: "to test {} too, install the older version by hand",
 }
 NOT_FAILING = result_record.of(
@@ -93,12 +93,13 @@ def after_repair(
         why.only("failure", "log", "cause", "note").adding(note=() if is_finding else why.values("status")),
         search.restore_failure if search.has_given_up else None,
     ).replacing(headline or why.headline)
+    exclusion = downgrade_offer.overriding(is_excluded=is_excluded)
     if search.unfinished:
-        repair = f"fix the cause, then run '{_repair(named, is_excluded=is_excluded)}'"
+        repair = Advice.of("fix the cause, then run ", Action.REPAIR(named, *exclusion))
         record = record.adding(failure=_interrupted(search), action=repair)
     if progress.symptom != "ended":
         record = result_record.merged(record, _untested(search, named, is_excluded=is_excluded))
-        record = record.adding(action=f"to find what is broken, run 'nanny-ops investigate {named}'")
+        record = record.adding(action=Advice.of("to find what is broken, run ", Action.INVESTIGATE(named)))
     if not left:
         return record.adding(installed="all updates of the patch")
     if not search.is_held:
@@ -110,12 +111,12 @@ def after_repair(
     record = result_record.merged(record, facts.of_downgraded(progress, left))
     if progress.symptom != "ended":
         return record
-    again = downgrade_offer.reinstall_command(named, left, is_excluded=is_excluded)
-    own = downgrade_offer.command(named, "--search", "--ask", *(["--ignore-exclusion"] if is_excluded else []))
+    again = downgrade_offer.reinstall_action(named, left, is_excluded=is_excluded)
+    own = Action.SEARCH(named, "--ask", *exclusion)
+    trigger = "; before each answer, do what triggered the failure, such as a reboot"
     return record.adding(
         note="the failure ended with the downgrade of these updates, so they stay held on this guest",
-        action=f"to find the faulty one, run '{again}' and then '{own}'; before each answer, do what triggered the "
-        "failure, such as a reboot",
+        action=Advice.of("to find the faulty one, run ", again, " and then ", own, trigger),
     )
 
 
@@ -125,7 +126,7 @@ def not_returned(machine: Machine) -> ResultRecord:
         "the failure did not return during the search; no faulty update found",
         status="the test passes with all updates installed, but they are not cleared",
         cause="unknown; a restart may have fixed the failure, or nothing triggered the failure during the search",
-        action=f"run '{_search(machine)}' again with a test that triggers the failure: add {_OWN_TESTS}",
+        action=_search(machine, f" again with a test that triggers the failure: add {_OWN_TESTS}"),
     )
 
 
@@ -147,7 +148,7 @@ def not_fixed(machine: Machine, search: SearchProgress, sources: Sequence[str]) 
         cause=f"unknown; downgrading {texts.names(sources)} did not fix the failure",
         action=[
             "if the probe failed for another reason, correct the probe and search again" if details else "",
-            f"to look for another cause, run 'nanny-ops investigate {machine.named}'",
+            Advice.of("to look for another cause, run ", Action.INVESTIGATE(machine.named)),
         ],
     )
 
@@ -170,7 +171,7 @@ def not_started(machine: Machine, services: Sequence[str]) -> ResultRecord:
         _NO_RESULT,
         status=_NOT_FIXED,
         cause=f"unknown; the search did not restart {names}, so the test could not show the effect of the downgrade",
-        action=f"run '{_search(machine, '--ask')}', and restart each failed service yourself before each answer",
+        action=_search(machine, ", and restart each failed service yourself before each answer", "--ask"),
     )
 
 
@@ -180,7 +181,7 @@ def unreliable(machine: Machine) -> ResultRecord:
         _NO_RESULT,
         status=_NOT_FIXED,
         cause="unknown; the test results contradict each other, or more than two updates are faulty",
-        action=f"run '{_search(machine)}' again with a test that detects the failure more reliably: add {_OWN_TESTS}",
+        action=_search(machine, f" again with a test that detects the failure more reliably: add {_OWN_TESTS}"),
     )
 
 
@@ -195,9 +196,7 @@ def undecided(machine: Machine, search: SearchProgress, sources: Collection[str]
         notes.append(f"the test gave no clear result{f': {search.why_unclear}' if search.why_unclear else ''}")
     record = result_record.of(_NO_RESULT, status=_last_known(search), note=notes)
     if not sources:
-        return record.adding(
-            cause="unknown", action=f"run '{_search(machine)}' again with your own test: add {_OWN_TESTS}"
-        )
+        return record.adding(cause="unknown", action=_search(machine, f" again with your own test: add {_OWN_TESTS}"))
     return record.adding(
         cause=f"suspected, not confirmed: {texts.names(sorted(sources))}", action=_by_name(machine, sources)
     )
@@ -215,7 +214,7 @@ def forbidden(machine: Machine, refusal: str) -> ResultRecord:
 
 def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
     """Return the end after a question expired."""
-    action = f"{_again(machine, '--ask')}, and answer each question in that terminal or in the web console"
+    action = Advice.of(_again(machine, "--ask"), ", and answer each question in that terminal or in the web console")
     why = f'nobody answered the question "{texts.QUESTION}" in time'
     return _aborted(why, action).adding(status=_last_known(search))
 
@@ -223,7 +222,7 @@ def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
 def overdue(machine: Machine, limit: timedelta) -> ResultRecord:
     """Return the end after the deadline."""
     why = f"it did not finish within {counted(limit // timedelta(hours=1), 'hour')}"
-    return _aborted(why, f"run '{_search(machine)}' again with a faster test, such as --probe")
+    return _aborted(why, _search(machine, " again with a faster test, such as --probe"))
 
 
 def disturbed(machine: Machine) -> ResultRecord:
@@ -245,7 +244,7 @@ def _last_known(search: SearchProgress) -> str:
     return "it is unknown whether the failure still occurs"
 
 
-def _aborted(why: str, action: str) -> ResultRecord:
+def _aborted(why: str, action: Advice) -> ResultRecord:
     return result_record.of(
         f"{_SEARCH} aborted", status=f"the search stopped without a result, because {why}", action=action
     )
@@ -256,14 +255,15 @@ def _still_downgraded(
 ) -> ResultRecord:
     sources = list(dict.fromkeys(one.source for one in progress.on_trial))
     state = "possibly still downgraded" if search.is_uncertain else "still downgraded"
-    command = downgrade_offer.reinstall_command(named, progress.on_trial, is_excluded=is_excluded)
+    repair = ["--repair"] if search.unfinished else []
+    command = downgrade_offer.reinstall_action(named, progress.on_trial, *repair, is_excluded=is_excluded)
     headline = f"{record.headline}; {counted(len(sources), 'update')} {state}"
     left = result_record.of(
         f"{headline}; the installation was interrupted" if search.unfinished else headline,
         failure=_interrupted(search),
         downgraded=f"{state}: {', '.join(sources)}",
         pending=facts.missing_fixes(progress, progress.on_trial, "until you install the update again"),
-        action=f"to install these updates again, run '{command}{' --repair' if search.unfinished else ''}'",
+        action=Advice.of("to install these updates again, run ", command),
         note="these updates are not held, so the next patch installs them too",
     )
     return result_record.merged(left, record, search.restore_failure).adding(note=facts.DATA_KEPT)
@@ -273,16 +273,16 @@ def _interrupted(search: SearchProgress) -> str:
     return search.unfinished and f"the package manager was interrupted, and has not finished {search.unfinished}"
 
 
-def _repair(named: str, *, is_excluded: bool) -> str:
-    return shlex.join(["nanny-ops", "patch", named, "--repair", *(["--ignore-exclusion"] if is_excluded else [])])
-
-
 def _untested(search: SearchProgress, named: str, *, is_excluded: bool) -> ResultRecord:
     """Return how to test the updates that a search has left out."""
     by_reason = {why: [name for name, own in search.left_out.items() if own == why] for why in _WAYS}
-    options = ["--search", *(["--allow-vendor"] if by_reason[downgrade_search.VENDOR] else [])]
-    command = downgrade_offer.command(named, *options, *(["--ignore-exclusion"] if is_excluded else []))
-    actions = [_WAYS[why].format(texts.names(names), command) for why, names in by_reason.items() if names]
+    options = ["--allow-vendor"] if by_reason[downgrade_search.VENDOR] else []
+    then = Advice.of(", and run ", Action.SEARCH(named, *options, *downgrade_offer.overriding(is_excluded=is_excluded)))
+    actions = [
+        Advice.of(_WAYS[why].format(texts.names(names)), "" if why == downgrade_search.NO_DOWNGRADE else then)
+        for why, names in by_reason.items()
+        if names
+    ]
     return result_record.of(action=actions)
 
 
@@ -294,18 +294,19 @@ def _skipped(search: SearchProgress) -> ResultRecord:
     return result_record.of(note=f"not tested: {texts.skipped(search.left_out)}" if search.left_out else "")
 
 
-def _by_name(machine: Machine, sources: Collection[str]) -> str:
+def _by_name(machine: Machine, sources: Collection[str]) -> Advice | None:
     plain = sorted(filter(downgrade_offer.is_plain_name, sources))
-    return f"to test {texts.names(plain)} yourself, run '{_command(machine, *plain)}'" if plain else ""
+    downgrade = _offer(machine, Action.DOWNGRADE, *plain)
+    return Advice.of(f"to test {texts.names(plain)} yourself, run ", downgrade) if plain else None
 
 
-def _again(machine: Machine, *options: str) -> str:
-    return f"to start the search again, run '{_search(machine, *options)}'"
+def _again(machine: Machine, *options: str) -> Advice:
+    return Advice.of("to start the search again, ", _search(machine, "", *options))
 
 
-def _search(machine: Machine, *options: str) -> str:
-    return _command(machine, "--search", *options)
+def _search(machine: Machine, rest: str, *options: str) -> Advice:
+    return Advice.of("run ", _offer(machine, Action.SEARCH, *options), rest)
 
 
-def _command(machine: Machine, *words: str) -> str:
-    return downgrade_offer.command(machine.named, *words, *(["--ignore-exclusion"] if machine.is_excluded else []))
+def _offer(machine: Machine, action: Action, *words: str) -> OfferedAction:
+    return action(machine.named, *words, *downgrade_offer.overriding(is_excluded=machine.is_excluded))

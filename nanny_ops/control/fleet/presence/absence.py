@@ -11,6 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import admission, agent_problem, missing_agent
 from nanny_ops.control.fleet.store import presence_store
 from nanny_ops.control.fleet.store.presence_store import ReportedNode
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.text.clock import EPOCH
 
 Cause = Literal["replaced", "node_left", "locked_out", "node_offline", "never_reported", "silent"]
@@ -21,7 +22,7 @@ class Absence(NamedTuple):
 
     cause: Cause
     title: str
-    advice: str
+    advice: Advice
 
 
 class Absences:
@@ -40,21 +41,24 @@ class Absences:
     def of(self, agent: Agent, now: datetime) -> Absence:
         """Return why an agent is away that does not report."""
         name, node = agent.hostname, self.nodes.get(agent.id)
-        revoke = f"'nanny-ops agent revoke {agent.id}'"
-        if_gone = f"If the machine is permanently gone, run {revoke}."
+        revoke = Action.REVOKE_AGENT(agent.id)
+        if_gone = Advice.of("If the machine is permanently gone, run ", revoke, ".")
         if self.is_replaced(agent):
-            advice = f"A newer agent has taken over the node. Run {revoke}."
+            advice = Advice.of("A newer agent has taken over the node. Run ", revoke, ".")
             return Absence("replaced", f"The former agent of {name} is still enrolled", advice)
         if node is not None and node.gone_at is not None:
             return Absence("node_left", f"Node {name} has left its cluster, but its agent is still enrolled", if_gone)
         if self.is_locked_out(agent, now):
-            return Absence("locked_out", f"The agent on {name} is locked out", f"{self._way_in(agent)} {if_gone}")
+            advice = Advice.of(self._way_in(agent), " ", if_gone)
+            return Absence("locked_out", f"The agent on {name} is locked out", advice)
         title = f"The agent on {name} is not responding"
         if node is not None and not node.online:
-            return Absence("node_offline", title, f"Its node is offline; start it. {if_gone}")
-        advice = (
-            "If the machine is up, run 'nanny-agent status' there, which names the cause. "
-            f"If it was installed again, {missing_agent.JOIN}. {if_gone}"
+            return Absence("node_offline", title, Advice.of("Its node is offline; start it. ", if_gone))
+        advice = Advice.of(
+            "If the machine is up, run 'nanny-agent status' there, which names the cause. If it was installed again, ",
+            missing_agent.JOIN,
+            ". ",
+            if_gone,
         )
         if agent.last_seen is None:
             return Absence("never_reported", f"The agent on {name} has never reported", advice)
@@ -86,10 +90,11 @@ class Absences:
         """Return whether all credentials of an agent have ended."""
         return EPOCH < max(self._refresh_end(agent), self._static_ends.get(agent.id, EPOCH)) <= now
 
-    def _way_in(self, agent: Agent) -> str:
+    def _way_in(self, agent: Agent) -> str | Advice:
         if agent.id in self._static_ends:
             return f"Its static token has expired or was revoked. {renewal_of_static_token(agent.id)}"
-        return f"Its token has expired after {REFRESH_DAYS} days without contact. To let it in, {missing_agent.JOIN}."
+        expired = f"Its token has expired after {REFRESH_DAYS} days without contact."
+        return Advice.of(f"{expired} To let it in, ", missing_agent.JOIN, ".")
 
     def _refresh_end(self, agent: Agent) -> datetime:
         last = self._refreshes.get(agent.id)

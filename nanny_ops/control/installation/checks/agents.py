@@ -22,6 +22,7 @@ from nanny_ops.control.installation.problem import AFTER_A_REBOOT, AT_ONCE, SOON
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.agents.version import MIN_AGENT, MIN_AGENT_TEXT, release_of
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -82,9 +83,11 @@ def _nodes_without_agent(agents: Sequence[Agent], absences: Absences) -> Iterato
     for agent, node in with_node:
         if node.id in served or node.gone_at is not None:
             continue
-        detail = f"Its agent was revoked, so its guests are not patched. To patch them, {missing_agent.JOIN}."
+        detail = Advice.of(
+            "Its agent was revoked, so its guests are not patched. To patch them, ", missing_agent.JOIN, "."
+        )
         if agent.cluster_pk is None:
-            detail += f" Otherwise the node is forgotten {ABANDONED_DAYS} days after the revocation."
+            detail = Advice.of(detail, f" Otherwise the node is forgotten {ABANDONED_DAYS} days after the revocation.")
         yield Problem(
             code="node_without_agent",
             subject=node.id,
@@ -120,7 +123,7 @@ def _expiring_access(tx: Tx, agents: Sequence[Agent], now: datetime) -> Iterator
         title = f"A Proxmox VE API token of {agent.hostname} {'expired' if end <= now else 'expires'} on {end:%Y-%m-%d}"
         cause = "Its agent needs the token to read and protect guests."
         problem = _problem(agent, "proxmox_token_expires", "bad" if end <= now else "warn", title, cause, AT_ONCE)
-        yield replace(problem, advice=f"To renew it, {missing_agent.JOIN}.")
+        yield replace(problem, advice=Advice.of("To renew it, ", missing_agent.JOIN, "."))
 
 
 def _doubtful_policies(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Problem]:
@@ -147,7 +150,9 @@ def _filling_disks(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Pr
 def _other_versions(agents: Sequence[Agent]) -> Iterator[Problem]:
     own = release_of(__version__) or MIN_AGENT
     releases = [(agent, release_of(agent.version) or own) for agent in agents if not capability.is_nannyagent(agent)]
-    upgrade = f"To upgrade, {missing_agent.JOIN}; for an agent from a wheelhouse, 'nanny-ops agent update NAME'."
+    upgrade = Advice.of(
+        "To upgrade, ", missing_agent.JOIN, "; for an agent from a wheelhouse, ", Action.UPDATE_AGENT("NAME"), "."
+    )
     if found := [agent for agent, release in releases if release < MIN_AGENT]:
         title = f"{counted(len(found), 'agent is', 'agents are')} outdated"
         cause = f"Nothing is scanned or patched on {_versions(found)}, because tasks need {MIN_AGENT_TEXT} or later."
@@ -166,7 +171,7 @@ def _versions(agents: Sequence[Agent]) -> str:
     return first_of([f"{agent.hostname} ({agent.version})" for agent in agents], MAX_NAMED)
 
 
-def _of_versions(code: str, tone: Tone, title: str, cause: str, advice: str, delay: timedelta) -> Problem:
+def _of_versions(code: str, tone: Tone, title: str, cause: str, advice: str | Advice, delay: timedelta) -> Problem:
     path = "/console/agents"
     return Problem(code=code, tone=tone, title=title, cause=cause, advice=advice, path=path, announce_after=delay)
 

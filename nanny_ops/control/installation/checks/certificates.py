@@ -9,6 +9,7 @@ from cryptography import x509
 
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.text import text_file
 
 #: Our timer and ACME clients renew earlier, so a renewal has failed by then. A new CA has to reach every node.
@@ -24,11 +25,12 @@ def find(settings: Settings, now: datetime) -> Iterator[Problem]:
     is_ours = len(chain) > 1 and chain[1:] == _read(file.with_name("ca.pem"))
     make = f"'nanny-ops certificate make --directory {file.parent} --restart nanny-ops'"
     if is_ours and _is_due(chain[1], AUTHORITY_NOTICE, now):
-        advice = (
-            f"On its machine, delete ca.pem and ca-key.pem in {file.parent}, and run {make}. "
-            "Then run 'nanny-ops join', and paste the resulting line on each node."
+        renew = Advice.of(
+            f"On its machine, delete ca.pem and ca-key.pem in {file.parent}, and run {make}. Then run ",
+            Action.JOIN(),
+            ", and paste the resulting line on each node.",
         )
-        yield _problem("authority_expires", "CA", chain[1], advice, now)
+        yield _problem("authority_expires", "CA", chain[1], renew, now)
     if _is_due(chain[0], NOTICE, now):
         stored = _read(file)
         if stored and not _is_due(stored[0], NOTICE, now):
@@ -59,7 +61,7 @@ def _is_due(certificate: x509.Certificate, notice: timedelta, now: datetime) -> 
     return end - now < min(notice, (end - certificate.not_valid_before_utc) / 4)
 
 
-def _problem(code: str, noun: str, certificate: x509.Certificate, advice: str, now: datetime) -> Problem:
+def _problem(code: str, noun: str, certificate: x509.Certificate, advice: str | Advice, now: datetime) -> Problem:
     end = certificate.not_valid_after_utc
     return Problem(
         code=code,

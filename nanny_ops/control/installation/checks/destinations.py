@@ -10,8 +10,8 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.notifications.target import account_of
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.notification import HEARTBEAT
-from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.plural import counted
 
 PAGE = "/console/notifications"
@@ -39,24 +39,25 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
             announce_after=timedelta(days=1),  # its monitor alerts first, unless that is what has gone
         )
     if not any(target.enabled for target in targets) and schedule_store.filter_by(tx, team_id=team_id):
-        command = f"change {targets[0].name} --enable" if targets else "add me --mail ADDRESS --server HOST"
+        add = Action.ADD_NOTIFICATION("me", "--mail", "ADDRESS", "--server", "HOST")
+        action = Action.CHANGE_NOTIFICATION(targets[0].name, "--enable") if targets else add
         yield Problem(
             code="no_destination",
             tone="warn",
             title="Reports and alerts are not sent",
             cause="No notification is enabled.",
-            advice=f"Run 'nanny-ops notification {command}'.",
+            advice=Advice.of("Run ", action, "."),
             path=PAGE,
             announce_after=None,
         )
 
 
 def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
-    name = printed_command.quote(target.name)
     # An e-mail that only some recipients have got counts as sent for the target, but has failed.
     has_missed = target.refused and notification_store.page(tx, target.id, 1, 0, "failed")[1]
-    verb = "retry" if has_missed or notification_store.has_unsent(tx, target, now) else "test"
-    options = _options(tx, target)
+    has_unsent = has_missed or notification_store.has_unsent(tx, target, now)
+    then = Action.RETRY_NOTIFICATION if has_unsent else Action.TEST_NOTIFICATION
+    change = Action.CHANGE_NOTIFICATION(target.name, *_options(tx, target))
     how = f" with the correct address in place of {ADDRESS}" if target.refused and account_of(tx, target) else ""
     failure = f"does not reach {', '.join(target.refused)}" if target.refused else "cannot deliver its messages"
     return Problem(
@@ -65,8 +66,7 @@ def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
         tone="bad",
         title=f"Notification {target.name} {failure}",
         cause=target.last_error,
-        advice=f"To correct it, run 'nanny-ops notification change {name} {options}'{how}. "
-        f"Then run 'nanny-ops notification {verb} {name}'.",
+        advice=Advice.of("To correct it, run ", change, f"{how}. Then run ", then(target.name), "."),
         path=f"{PAGE}/{target.id}",
         announce_after=AFTER_A_REBOOT,
     )
@@ -75,27 +75,27 @@ def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
 def _lost(tx: Tx, target: Target, now: datetime) -> Iterator[Problem]:
     """Yield the messages that a working target has not got. Unlike a failing target, it can hear of that itself."""
     if lost := notification_store.lost(tx, target.id, now - LOST_FOR):
-        name, (title, error) = printed_command.quote(target.name), lost[0]
+        title, error = lost[0]
         yield Problem(
             code="messages_lost",
             subject=f"{target.id}/messages",
             tone="warn",
             title=f"Notification {target.name} did not deliver {counted(len(lost), 'message')}",
             cause=f'The last one was "{title}". {error}',
-            advice=f"To send them again, run 'nanny-ops notification retry {name}'.",
+            advice=Advice.of("To send them again, run ", Action.RETRY_NOTIFICATION(target.name), "."),
             path=f"{PAGE}/{target.id}",
         )
 
 
-def _options(tx: Tx, target: Target) -> str:
+def _options(tx: Tx, target: Target) -> list[str]:
     """Return the options that set a target's address again, and ask for its secret."""
     account = account_of(tx, target)
     if account is None:
-        return "--url-file -"
+        return ["--url-file", "-"]
     recipients = [ADDRESS if one in target.refused else one for one in account.recipients.replace(" ", "").split(",")]
     words = ["--mail", ",".join(recipients), "--server", account.server, "--security", account.security]
     if account.sender:
         words += ["--from", account.sender]
     if account.user:  # some providers take an API key as the user
         words += ["--user", account.user if "@" in account.user else "USER"]
-    return printed_command.join(words)
+    return words

@@ -8,6 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.presence.absence import renewal_of_static_token
 from nanny_ops.control.installation import store as installation_store
 from nanny_ops.control.installation.problem import Problem
+from nanny_ops.protocol.action import Action, Advice
 
 #: A token that was made for no longer than the notice is meant to end.
 NOTICE = timedelta(days=14)
@@ -26,15 +27,19 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
         agent = agent_store.find(tx, token.agent_id) if token.agent_id else None
         if agent is None:  # the whole team reads this, and only its owner and admins may see its name
             title = f"A token that a program uses {end}"
-            scopes = "".join(f" --scope {scope}" for scope in token.scopes)
-            detail = (
-                "'nanny-ops token list' shows the token's name. Create a new token with 'nanny-ops token add --name "
-                f"NAME{scopes}', give it to the program, and run 'nanny-ops token revoke {token.id}'."
+            scopes = [word for scope in token.scopes for word in ("--scope", scope)]
+            detail = Advice.of(
+                Action.LIST_TOKENS(),
+                " shows the token's name. Create a new token with ",
+                Action.ADD_TOKEN("NAME", *scopes),
+                ", give it to the program, and run ",
+                Action.REVOKE_TOKEN(token.id),
+                ".",
             )
         elif agent.status == "revoked" or has_expired:  # it is locked out, which is a problem of its own
             continue
         else:
             title = f"The token of the agent on {agent.hostname} {end}"
-            detail = f"The agent needs a new token. {renewal_of_static_token(agent.id)}"
+            detail = Advice.of("The agent needs a new token. ", renewal_of_static_token(agent.id))
         path = "/console/tokens"
         yield Problem(code="token_expires", subject=token.id, tone="warn", title=title, advice=detail, path=path)

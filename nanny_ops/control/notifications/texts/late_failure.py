@@ -71,7 +71,7 @@ def of_failures(stored: Mapping[str, Any], path: str) -> Text:
 def _of_target(target: FailingTarget) -> ResultRecord:
     """Return all failures of a target with one action, because one search covers the whole target."""
     records = [_record(one.story) for one in target.failures]
-    action = next(filter(None, (one.values("action") for one in records)), None)
+    action = next(filter(None, (one.advice() for one in records)), None)
     headline = _what_fails(target.failures[0].signal, target.failures[0].subject)
     headline += f", and {counted(target.count - 1, 'more failure')}" if target.count > 1 else ""
     rest = target.count - len(target.failures)

@@ -14,6 +14,7 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import held_versions, pinned_fixes
 from nanny_ops.control.patching.rollback import DONE, DOUBTFUL, UNCHECKED, RollbackSpec
 from nanny_ops.protocol import data_loss, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.judge import OrderFacts
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
@@ -72,7 +73,7 @@ def _rolled_back(tx: Tx, order: StoredOrder) -> ResultRecord:
         status=[f"restored to the snapshot {snapshot}", phrases.value(UNCHECKED)],
         repair=None if order.parent_id else "no downgrade was tried, because the rollback was requested",
         data_loss=loss,
-        action=f"to look for failures, run 'nanny-ops investigate {status_update.guest_in_command(tx, order)}'",
+        action=Advice.of("to look for failures, run ", Action.INVESTIGATE(status_update.guest_in_command(tx, order))),
     )
     return data_loss.with_action(result_record.merged(record, _kept(order)))
 
@@ -85,13 +86,13 @@ def _holds(record: Record, detail: Mapping[str, Any]) -> ResultRecord:
     package, _, version = detail["packages"][0].partition(" ")
     target = detail.get("guest") or record["object"].partition("/")[2] or record["name"]
     option = "--guest" if record["object"].startswith(("lxc/", "qemu/")) else "--host"
-    command = held_versions.release_command([(package, version)], option, target)
+    command = held_versions.release_action([(package, version)], option, target)
     fixes = with_rest(detail["security"], detail["fixes"])
     return result_record.of(
         held=f"{with_rest(detail['packages'], detail['count'])}, until newer versions are available",
         pending=fixes and f"security updates among the held versions: {fixes}",
         planned="later patches skip the versions that were undone, and install all other updates",
-        action=f"to allow a held version again, run for example: {command}"
+        action=Advice.of("to allow a held version again, run for example: ", command)
         if detail["count"] > 1
-        else f"to allow the held version again, run: {command}",
+        else Advice.of("to allow the held version again, run: ", command),
     )

@@ -17,6 +17,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import data_loss, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic import trial_text
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.repair_wait import RepairWait
@@ -90,9 +91,9 @@ def of_repair_wait(tx: Tx, record: Record) -> Text:
         note="a rollback discards all data that the guest has written since its snapshot, also during this wait",
         planned=f"without a decision, the node rolls the guest back at {deadline}",
         action=[
-            f"repair the guest; 'nanny-ops release-upgrade show {guest}' lists the known remedies",
-            f"after the repair, finish the upgrade with 'nanny-ops release-upgrade continue {guest}'",
-            f"or roll back now with 'nanny-ops release-upgrade rollback {guest}'",
+            Advice.of("repair the guest; ", Action.SHOW_READINESS(guest), " lists the known remedies"),
+            Advice.of("after the repair, finish the upgrade with ", Action.CONTINUE_UPGRADE(guest)),
+            Advice.of("or roll back now with ", Action.ROLL_BACK_UPGRADE(guest)),
             "do not take a snapshot meanwhile: on ZFS, a newer snapshot prevents the rollback",
         ],
     )
@@ -128,14 +129,12 @@ def _of_details(tx: Tx, record: Record) -> ResultRecord:
     outcome, reason = str(detail.get("outcome")), phrases.value(detail.get("reason") or detail.get("error") or "")
     if outcome in GOOD:
         return result_record.of(endings.headline(record), status=reason)
-    remedy = ""
+    remedy = Advice()
     # The reason of a refused upgrade has the remedy, and the remedy of that outcome is about policies.
     if "agent_id" in detail and outcome in _OUTCOMES and not (detail.get("release") and outcome == Outcome.REFUSED):
-        remedy = (detail.get("release") and UPGRADE_REMEDIES.get(outcome)) or _OUTCOMES[outcome].remedy
-        remedy = remedy[:1].lower() + remedy[1:].removesuffix(".").replace("`", "'")
-        remedy = remedy.replace("GUEST", event_facts.in_command(tx, record)).replace(
-            "ORDER", detail.get("operation_id", "")
-        )
+        sentence = (detail.get("release") and UPGRADE_REMEDIES.get(outcome)) or _OUTCOMES[outcome].advice
+        values = {"GUEST": event_facts.in_command(tx, record), "ORDER": detail.get("operation_id", "ORDER")}
+        remedy = Advice.of(sentence).as_value().filled(values)
     loss = data_loss.describe([], 1, None) if outcome == Outcome.ROLLED_BACK else []
     return result_record.of(endings.headline(record), failure=reason, data_loss=loss, action=remedy)
 

@@ -1,7 +1,6 @@
 """Whether a downgrade is in effect. While a service still runs the newer version, a failure clears no update."""
 
 import re
-import shlex
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -10,6 +9,7 @@ from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.agents.restart import unit_problem
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic import target_key
@@ -104,17 +104,17 @@ def still_run(names: Collection[str]) -> str:
     return f"{first_of(list(names), NAMED)} still {'runs' if len(names) == 1 else 'run'} the newer version"
 
 
-def restart_step(services: Sequence[StaleService], target: str, named: str) -> str:
+def restart_step(services: Sequence[StaleService], target: str, named: str) -> Advice:
     """Return the commands that renew some services, with their cost; ``named`` stands for the target."""
     if target_key.parse(target).is_host:  # its spared services carry the cluster, the storage and the guests
-        return f"restart each service when the host's guests can tolerate that, or run 'nanny-ops reboot {named}'"
+        return Advice.of("restart each service when the host's guests can tolerate that, or run ", Action.REBOOT(named))
     if len(services) > MAX_RESTARTS or not all(map(_can_be_restarted, services)):
-        return f"run 'nanny-ops reboot {named}'; the guest is down during the reboot"
-    start = ["nanny-ops", "task", "run", "restart", "--guest", named, "--set"]
-    commands = " and ".join(f"'{shlex.join([*start, f'unit={one.name}', '--watch'])}'" for one in services)
+        return Advice.of("run ", Action.REBOOT(named), "; the guest is down during the reboot")
+    first, *others = (Action.RESTART_SERVICE(named, f"unit={one.name}") for one in services)
+    run = Advice.of("run ", first, *(Advice.of(" and ", one) for one in others))
     if any(_ENGINE.match(one.name) for one in services):
-        return f"run {commands}; the restart may stop all containers, and those without a restart policy stay down"
-    return f"run {commands}; the restart interrupts connections and work in progress"
+        return Advice.of(run, "; the restart may stop all containers, and those without a restart policy stay down")
+    return Advice.of(run, "; the restart interrupts connections and work in progress")
 
 
 def _can_be_restarted(service: StaleService) -> bool:

@@ -1,6 +1,5 @@
 """The downgrade that the story of a target offers; ``downgrade_story`` has the words after one."""
 
-import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -21,6 +20,7 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.diagnosis import failure_cause, foreign_words
 from nanny_ops.protocol import downgrade, result_record, updater
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.exclusion import TAG
 from nanny_ops.protocol.image_name import is_image, names_one_image
@@ -40,7 +40,7 @@ TRIED = "the last search found no faulty update"
 class Offer:
     """The values that a downgrade or a search adds to the record of a failure."""
 
-    actions: list[str] = field(default_factory=list)
+    actions: list[str | Advice] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     #: The command in the first action that changes the target; empty if there is none.
     command: str = ""
@@ -61,7 +61,7 @@ class Offer:
     @property
     def text(self) -> str:
         """Return its actions and notes as sentences, for a released field."""
-        return phrases.sentences([*self.actions, *self.notes])
+        return phrases.sentences([*map(str, self.actions), *self.notes])
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,28 +74,28 @@ class _Target:
     #: The time of its last check. A story has no clock, and each check drops the updates that have expired.
     seen_at: datetime
 
-    def command(self, *words: str) -> str:
-        return command(self.named, *words, *(["--ignore-exclusion"] if self.is_excluded else []))
+    def offer(self, action: Action, *words: str) -> OfferedAction:
+        return action(self.named, *words, *overriding(is_excluded=self.is_excluded))
 
 
-def command(named: str, *words: str) -> str:
-    """Return the command line; ``named`` stands for the target."""
-    return shlex.join(["nanny-ops", "patch", "downgrade", named, *words])
+def overriding(*, is_excluded: bool) -> list[str]:
+    """Return the options that a command needs to change a target."""
+    return ["--ignore-exclusion"] if is_excluded else []
 
 
-def verify_step(named: str) -> str:
+def verify_step(named: str) -> Advice:
     """Return the instruction that verifies a fix; ``named`` stands for the target in a command."""
-    return f"run 'nanny-ops patch {named} --dry-run', which checks for the failure again and installs nothing"
+    return Advice.of("run ", Action.DRY_RUN(named), ", which checks for the failure again and installs nothing")
 
 
-def reinstall_command(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
+def reinstall_action(named: str, updates: Sequence[RecentUpdate], *options: str, is_excluded: bool) -> OfferedAction:
     """Return the command that installs downgraded updates again; only with an image does it install others too."""
     packages = [one for update in updates for one in update.packages]
     names = ",".join(one.name for one in packages if one.is_upgrade and is_plain_name(one.name))
     removal = [] if all(one.is_upgrade for one in packages) else ["--dist-upgrade"]
     choice = ["--images"] if any(is_image(one.name) for one in packages) else ["--only", names]
-    exclusion = ["--ignore-exclusion"] if is_excluded else []
-    return shlex.join(["nanny-ops", "patch", named, *removal, *choice, "--include-held", names, *exclusion])
+    exclusion = overriding(is_excluded=is_excluded)
+    return Action.PATCH_WITH_OPTIONS(named, *removal, *choice, "--include-held", names, *exclusion, *options)
 
 
 def is_plain_name(name: str) -> bool:
@@ -119,7 +119,7 @@ def for_regression(tx: Tx, place: TargetId, named: str, known: KnownRegression) 
         return Offer(
             notes=[found.obstacle], actions=["install the older version by hand, or restore a snapshot or backup"]
         )
-    return Offer(notes=[found.obstacle], actions=[f"to look for the cause, run 'nanny-ops investigate {named}'"])
+    return Offer(notes=[found.obstacle], actions=[Advice.of("to look for the cause, run ", Action.INVESTIGATE(named))])
 
 
 def for_damage(tx: Tx, place: TargetId, named: str, own: FailureHistory) -> Offer:
@@ -208,15 +208,15 @@ def _search(
     left_out = others | scope.left_out
     if not scope.tried:
         return Offer(obstacle=_no_search(left_out))
-    line = target.command("--search", *(["--allow-vendor"] if with_vendors else []))
+    line = target.offer(Action.SEARCH, *(["--allow-vendor"] if with_vendors else []))
     risk = (
         f"the update of {join_names(vendors)} may have migrated data; {VENDOR_RISK}"
         if with_vendors
         else "the search rolls nothing back"
     )
     omitted = phrases.value(downgrade_search.omission(left_out))
-    action = f"to test whether an update causes the failure, run '{line}' ({risk})"
-    return Offer(actions=[action], notes=[omitted] if omitted else [], command=line)
+    action = Advice.of("to test whether an update causes the failure, run ", line, f" ({risk})")
+    return Offer(actions=[action], notes=[omitted] if omitted else [], command=line.command)
 
 
 def _no_search(left_out: dict[str, str]) -> str:
@@ -228,14 +228,15 @@ def _of_suspect(update: RecentUpdate, target: _Target) -> Offer:
     refusal = downgrade.refusal(update.source, [update], target.seen_at)
     fix = " (this removes a security update)" if any(one.security for one in update.packages) else ""
     if refusal is None:
-        line = target.command(update.source)
-        return Offer(actions=[f"to downgrade {update.source} without a rollback, run '{line}'{fix}"], command=line)
+        line = target.offer(Action.DOWNGRADE, update.source)
+        action = Advice.of(f"to downgrade {update.source} without a rollback, run ", line, fix)
+        return Offer(actions=[action], command=line.command)
     if refusal.code == "vendor":
         risk = f"the update of {update.source} counts as a vendor release, and may have migrated data"
         danger = HOST_VENDOR_RISK if target.is_host else VENDOR_RISK
-        line = target.command(update.source, "--allow-vendor")
-        action = f"if the vendor of {update.source} supports a downgrade, run '{line}'{fix}; {danger}"
-        return Offer(actions=[action], notes=[risk], command=line)
+        line = target.offer(Action.DOWNGRADE, update.source, "--allow-vendor")
+        action = Advice.of(f"if the vendor of {update.source} supports a downgrade, run ", line, f"{fix}; {danger}")
+        return Offer(actions=[action], notes=[risk], command=line.command)
     if refusal.code in {"kernel", "certificates"}:
         return Offer(actions=[phrases.value(refusal.text)])
     return Offer(notes=[f"a downgrade is not possible, because the previous version of {update.source} was not saved"])

@@ -10,6 +10,7 @@ from nanny_ops.control.patching.failure.searches import Bisection
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol import held_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import ReplacedPackage
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import restored
@@ -74,7 +75,7 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
         return result_record.of(
             cause=held_text.cause([(one.source, one.version) for one in repair.downgraded], "undecided"),
             planned="a bisection finds the faulty update, and installs the others again",
-            note=f"to follow the bisection, run 'nanny-ops task watch {search.id}'",
+            note=Advice.of("to follow the bisection, run ", Action.WATCH_TASK(search.id)),
         )
     found = result_record.of(
         cause=_causes(repair, search),
@@ -83,7 +84,7 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
     )
     if search is not None and not search.faulty:
         ended = search.record
-        found = found.adding(note=f"the bisection {search.id} confirmed no update", action=ended.values("action"))
+        found = found.adding(note=f"the bisection {search.id} confirmed no update", action=ended.advice())
         return found if versions else found.adding(planned=ended.values("planned"))
     return found
 

@@ -14,6 +14,7 @@ from nanny_ops.control.patching.failure.downgrade_offer import Offer
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.regression import COUNTED, FAILS
@@ -37,7 +38,7 @@ def for_regression(tx: Tx, place: TargetId, named: str, known: KnownRegression) 
             return Offer(status=_not_verified(done), actions=[downgrade_offer.verify_step(named)])
         return Offer(
             status=f"{_not_verified(done)}, because the failed request or job was not repeated since",
-            actions=[f"repeat the failed request or job once, and then run 'nanny-ops patch {named} --dry-run'"],
+            actions=[Advice.of("repeat the failed request or job once, and then run ", Action.DRY_RUN(named))],
         )
     return _in_vain(tx, status, f"the downgrade of {_sources(done)} did not fix the failure", done, named, further)
 
@@ -57,15 +58,15 @@ def for_damage(tx: Tx, place: TargetId, named: str, own: FailureHistory) -> Offe
     return found if further.command else replace(found, status="", notes=[state, *found.notes])
 
 
-def _reinstall(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
+def _reinstall(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> Advice:
     """Return the action that undoes a downgrade, with the security updates that are missing."""
-    command = downgrade_offer.reinstall_command(named, updates, is_excluded=is_excluded)
+    command = downgrade_offer.reinstall_action(named, updates, is_excluded=is_excluded)
     names = join_names(dict.fromkeys(one.source for one in updates))
-    action = f"to reinstall the update of {names} and release its hold, run '{command}'"
+    action = Advice.of(f"to reinstall the update of {names} and release its hold, run ", command)
     if fixes := [one.source for one in updates if any(package.security for package in one.packages)]:
-        return f"{action} (a security update of {join_names(fixes)} is missing until then)"
+        return Advice.of(action, f" (a security update of {join_names(fixes)} is missing until then)")
     if any(package.security is None for one in updates for package in one.packages):
-        return f"{action} (a security update may be missing until then)"
+        return Advice.of(action, " (a security update may be missing until then)")
     return action
 
 
@@ -82,10 +83,10 @@ def _not_in_effect(done: Sequence[Downgraded], services: Sequence[StaleService],
     return Offer(status=state, actions=_restart_and_check(services, place, named))
 
 
-def _restart_and_check(services: Sequence[StaleService], place: TargetId, named: str) -> list[str]:
+def _restart_and_check(services: Sequence[StaleService], place: TargetId, named: str) -> list[str | Advice]:
     return [
         downgrade_effect.restart_step(services, place.key, named),
-        f"after the restart, {downgrade_offer.verify_step(named)}",
+        Advice.of("after the restart, ", downgrade_offer.verify_step(named)),
     ]
 
 

@@ -1,12 +1,12 @@
 """The texts for the suspected and held versions of a target, as its failure history describes them."""
 
-import shlex
 from collections.abc import Collection, Iterable, Sequence
 
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import held_text
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.search import HeldVersion
 
@@ -75,23 +75,25 @@ def is_on_trial(version: Version, broken: Iterable[FailureHistory]) -> bool:
     return not any(own.keeps(version) for own in broken)
 
 
-def release_command(versions: Iterable[Version], *options: str) -> str:
+def release_action(versions: Iterable[Version], *options: str) -> OfferedAction:
     """Return the command that releases these versions; a package alone would mean a user's hold of it."""
     labels = [f"{name} {short(number)}" for name, number in versions]
-    return shlex.join(["nanny-ops", "hold", "remove", *labels, *options])
+    return Action.RELEASE_HOLD(*labels, *options)
 
 
-def for_urgent_fix(versions: Iterable[Version]) -> str:
+def for_urgent_fix(versions: Iterable[Version]) -> Advice:
     """Return the action if a security update is among the held versions, or waits for them."""
-    command = release_command(versions)
-    return f"if the security update cannot wait, adapt the guest to the new version, and run: {command}"
+    release = release_action(versions)
+    return Advice.of("if the security update cannot wait, adapt the guest to the new version, and run: ", release)
 
 
-def search_by_hand(named: str) -> str:
+def search_by_hand(named: str) -> Advice:
     """Return the action if several candidates stay held; ``named`` stands for the target in a command."""
-    return (
-        "to find the faulty update, release one held update at a time with 'nanny-ops hold remove', "
-        f"and run 'nanny-ops patch {named}'"
+    return Advice.of(
+        "to find the faulty update, release one held update at a time with ",
+        Action.RELEASE_HOLD(),
+        ", and run ",
+        Action.PATCH(named),
     )
 
 

@@ -16,12 +16,12 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import MAX_NAMED
 from nanny_ops.protocol import held_text, record_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.search import Proof
-from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
 
@@ -193,9 +193,9 @@ def _after_stop(own: FailureHistory, named: str, *, is_scheduled: bool) -> Resul
     )
 
 
-def repair_action(named: str) -> str:
+def repair_action(named: str) -> Advice:
     """Return the action for a target with a half-installed package; ``named`` stands for the target in a command."""
-    return f"fix the cause, then run 'nanny-ops patch {named} --repair' to finish the installation"
+    return Advice.of("fix the cause, then run ", Action.REPAIR(named), " to finish the installation")
 
 
 def _of_schedule(own: FailureHistory, others: int) -> str:
@@ -230,5 +230,5 @@ def _by_hand(tx: Tx, patch: StoredOrder, own: FailureHistory, others: int) -> Re
         return result_record.of(planned="nanny-ops changes nothing more until you act" if own.damage else None)
     skipped = (word for name in rest.exclude for word in ("--exclude", name))
     flags = [_FLAGS[name] for name in rest.options]
-    command = printed_command.join(["nanny-ops", "patch", status_update.guest_in_command(tx, patch), *skipped, *flags])
-    return result_record.of(action=f"run '{command}' to install {_OTHERS}")
+    command = Action.PATCH_WITH_OPTIONS(status_update.guest_in_command(tx, patch), *skipped, *flags)
+    return result_record.of(action=Advice.of("run ", command, f" to install {_OTHERS}"))

@@ -23,6 +23,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol import held_text, record_text, result_record
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import health, incomplete
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -57,7 +58,7 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
     is_upgrade = patch_upgrade.is_upgrade(patch)
     remedies = rest.actions(patch.target, patch.id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=named)
     if verdict.is_restored or (verdict.search and verdict.search.rollbacks):
-        remedies.append(tries_story.intake_advice(named, [_report_of(tx, patch)]))
+        remedies.append(Advice.of(tries_story.intake_advice(named, [_report_of(tx, patch)])))
     return told.with_record(result_record.merged(known, told.as_record()).adding(action=remedies))
 
 
@@ -121,7 +122,7 @@ def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Stor
 
 
 def _actions_of(today: story.TargetStory) -> ResultRecord:
-    return result_record.of(action=today.story.as_record().values("action") if today.story else None)
+    return result_record.of(action=today.story.as_record().advice() if today.story else None)
 
 
 def _known_step(

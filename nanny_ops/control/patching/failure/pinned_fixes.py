@@ -71,6 +71,6 @@ def _remedy(
     steps = [unheld.remedy] if unheld and free else []
     if held := skips.of(tx, team_id, target.place).among([one for one in versions if one not in free]):
         named = naming.of_target(tx, team_id, target.place, target.name)
-        command = held_versions.release_command(held[:1], "--guest" if target.guest else "--host", named)
+        command = held_versions.release_action(held[:1], "--guest" if target.guest else "--host", named).command
         steps.append(f"The pin of a held update is removed with its hold: {command}")
     return " ".join(steps) or unheld_pins.ENDS_WITH_OTHER_HOLD

@@ -7,6 +7,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
 from nanny_ops.diagnosis import failure_cause, foreign_words
 from nanny_ops.protocol import held_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.image_name import is_image, short
 from nanny_ops.protocol.regression import OF_THE_WEB, UNUSED, Regression, SuspectedUpdate
@@ -28,8 +29,8 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     further = [one for one in own.regressions if one is not first and one.is_current and one.is_covered_by(first)]
     patched = f"; last patched at {moment(first.patched_at)}" if first.patched_at else ""
     by_hand = [
-        f"repair the failure by hand, and then {downgrade_offer.verify_step(named)}",
-        f"to accept the failure instead and patch now, run 'nanny-ops patch {named} --accept-failure'",
+        Advice.of("repair the failure by hand, and then ", downgrade_offer.verify_step(named)),
+        Advice.of("to accept the failure instead and patch now, run ", Action.ACCEPT_FAILURE(named)),
     ]
     story = Story(
         order_id="" if is_foreign else symptom.patch_id,

@@ -5,6 +5,7 @@ from dataclasses import replace
 from nanny_ops.control.patching.failure.failure_history import FailedTest, FailureHistory
 from nanny_ops.control.patching.failure.searches import RunningSearch
 from nanny_ops.protocol import held_text
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.text import local_times
 
@@ -14,10 +15,12 @@ def while_running(story: Story | None, search: RunningSearch, own: FailureHistor
     story = story or Story()
     temporary = held_text.describe(one for one in own.held if one in search.versions)
     headline = "search for the faulty update is running"
-    action = f"to follow the search, run 'nanny-ops task watch {search.id}'"
+    action = Advice.of("to follow the search, run ", Action.WATCH_TASK(search.id))
     if search.needs_answer:
         headline = "search for the faulty update is waiting for your answer"
-        action = "answer the question on the console page of the search, or in the terminal that started the search"
+        action = Advice.of(
+            "answer the question on the console page of the search, or in the terminal that started the search"
+        )
     record = story.as_record().only("failure", "log", "data_loss", "kept_state", "recovery")
     record = record.replacing(
         headline,
@@ -50,5 +53,5 @@ def with_failed_test(story: Story | None, test: FailedTest) -> Story:
         status=fact,
         failure=test.detail,
         note="nanny-ops does not repeat that test, and its own checks found no failure",
-        action=f"for the result of the search, run 'nanny-ops task show {test.search_id}'",
+        action=Advice.of("for the result of the search, run ", Action.SHOW_TASK(test.search_id)),
     )

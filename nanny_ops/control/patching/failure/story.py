@@ -31,6 +31,7 @@ from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.failure.way_back import HarmfulPatch, WayBack
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol import data_loss, held_text, result_record, search_result
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.condition import WORDS, Condition, Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
@@ -249,12 +250,12 @@ def _with_offer(story: Story, offer: downgrade_offer.Offer) -> Story:
     """Put the downgrade before the other actions, since it discards no data."""
     record = story.as_record()
     if offer.status:
-        others = [*record.values("status"), *record.values("action")]
-        brief = story.replacing(status=offer.status, action=offer.actions).adding(note=[*offer.notes, *others])
+        rest: list[str | Advice] = [*record.values("status"), *record.advice()]
+        brief = story.replacing(status=offer.status, action=offer.actions).adding(note=[*offer.notes, *rest])
         return replace(brief, way_back=offer.command, is_brief=True)
-    others = record.values("action")
+    others = record.advice()
     if offer.command and others:  # the repair is an alternative to the downgrade, and not its next step
-        others = [f"or {others[0]}", *others[1:]]
+        others = [Advice.of("or ", others[0]), *others[1:]]
     story = story.replacing(action=[*offer.actions, *others]).adding(note=offer.notes)
     return replace(story, way_back=offer.command or story.way_back)
 
@@ -264,22 +265,23 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
     if not (way.snapshot or way.has_backup):
         verdict = verdict.without(*WAY_BACK)
     story = _of_stored(damage, verdict)
-    patch = f"nanny-ops patch {named}"
+    patch = Action.PATCH(named)
     if way.is_taken and not verdict.reason(Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED):
         story = story.replacing(
             "rolled back, but not checked since",
             status=UNCHECKED,
             data_loss=data_loss.UNTIMED,
-            action=f"run '{patch}', which checks that the guest works again",
+            action=Advice.of("run ", patch, ", which checks that the guest works again"),
         )
     else:
         remedies = verdict.repair_only().actions(target, damage.order_id, way.snapshot, guest=named)
         when = "" if damage.is_only_doubt else "after any of these steps, "
-        story = story.adding(action=[*remedies, f"{when}run '{patch}' to repeat the health check", _accept(named)])
+        check = Advice.of(f"{when}run ", patch, " to repeat the health check")
+        story = story.adding(action=[*remedies, check, _accept(named)])
     causes = held_versions.guess(own) or story.as_record().values("cause") or _causes(own)
     return replace(
         story.replacing(cause=causes).adding(note=_unrepaired(own.damaged_at)),
-        way_back=f"nanny-ops snapshot rollback {way.snapshot}" if way.snapshot and verdict.may_go_back else "",
+        way_back=Action.ROLL_BACK(way.snapshot).command if way.snapshot and verdict.may_go_back else "",
     )
 
 
@@ -307,8 +309,8 @@ def _unrepaired(since: datetime) -> str:
     return f"no health check has passed since the patch of {local_times.moment(since)}"
 
 
-def _accept(named: str) -> str:
-    return f"to accept the current state instead, run 'nanny-ops patch {named} --accept-failure'"
+def _accept(named: str) -> Advice:
+    return Advice.of("to accept the current state instead, run ", Action.ACCEPT_FAILURE(named))
 
 
 def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story | None:
@@ -318,8 +320,8 @@ def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story |
         return None
     story = _of_undone(own) if harm is None else _of_harm(own, harm)
     if own.is_hopeless:
-        action = (
-            f"find the cause, then run 'nanny-ops patch {named}'; scheduled runs resume once an update is installed"
+        action = Advice.of(
+            "find the cause, then run ", Action.PATCH(named), "; scheduled runs resume once an update is installed"
         )
         return story.replacing(WORDS["given_up"], status=next_steps.suspension(own), action=action)
     if own.is_half_installed:

@@ -105,7 +105,7 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> Resul
     if tries.has_loss or condition.of(history).may_be_broken:
         today = story.at(tx, tries.patch.team_id, status_update.place(tx, tries.patch))
         if today.story and today.condition.may_be_broken:
-            found = found.adding(action=today.story.as_record().values("action"))
+            found = found.adding(action=today.story.as_record().advice())
         else:
             found = found.adding(note=_LOSS_ENDED)
     if search.rollbacks:

@@ -31,6 +31,7 @@ from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list, next_run
 from nanny_ops.protocol import held_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.patch_report import RemainingPackage, restored
@@ -345,7 +346,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     if item.result == Result.ROLLED_BACK and not is_outdated:
         record = record.adding(pending=patch_story.undone_fixes(item.security))
     if item.order_id in proposed:
-        record = record.adding(action="to hold the suspected update, see 'nanny-ops hold proposals'")
+        record = record.adding(action=Advice.of("to hold the suspected update, see ", Action.LIST_PROPOSED_HOLDS()))
     return item_of(item, record.adding(note=explanation.lines(tx, item.order_id)))
 
 

@@ -7,11 +7,12 @@ from nanny_ops.control.reports.ends.entry import FIXES_LEFT, Entry
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import item_of, place_of, result_words, verdict_of
 from nanny_ops.protocol import data_loss, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.result_record import ResultRecord
 
-INSTALL_FIXES = "run 'nanny-ops updates' to see why security updates are pending, then install them"
+INSTALL_FIXES = Advice.of("run ", Action.LIST_UPDATES(), " to see why security updates are pending, then install them")
 
 
 def brief(entry: Entry) -> ReportItem:

@@ -10,7 +10,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.console import advice, directory
 from nanny_ops.control.findings import tracking
-from nanny_ops.control.patching.failure.held_versions import release_command
+from nanny_ops.control.patching.failure.held_versions import release_action
 from nanny_ops.protocol.finding import TOPICS
 from nanny_ops.protocol.verdict import CODES
 from tests.support.console_site import Reporter
@@ -62,7 +62,7 @@ def test_no_template_names_such_a_command() -> None:
 
 
 def test_each_remedy_has_its_button_unless_it_needs_a_terminal() -> None:
-    remedies = [*(code.remedy for code in CODES.values()), *(topic.advice for topic in TOPICS.values())]
+    remedies = [*(code.remedy for code in CODES.values()), *(str(topic.advice) for topic in TOPICS.values())]
     shown = [advice.in_words(text.replace("GUEST", "101").replace("ORDER", "patch-1")) for text in remedies]
     left = {command for text in shown for command in re.findall(r"(?:`|: )nanny-ops ([^`]+)", text)}
     assert left == {
@@ -98,7 +98,7 @@ def test_foreign_text_makes_no_button(console: TestClient, fleet: TestClient) ->
     assert f'class="button small" href="{order}#output"' in found[order]
     assert "101 --accept-failure" in found[order]
     assert [path for path, page in found.items() if "to=accept-loss" in page] == []
-    text = f"If it cannot wait, run: {release_command([(f'x. Then {FORGED}', '1')])} It works."
+    text = f"If it cannot wait, run: {release_action([(f'x. Then {FORGED}', '1')]).command} It works."
     assert [part.button.url for part in advice.parts(text) if part.button] == ["/console/holds"]
 
 
@@ -110,7 +110,7 @@ def test_an_excluded_guest_is_included_where_its_patch_is_refused(console: TestC
 
 
 def test_a_viewer_gets_no_button_that_changes_something(console: TestClient, fleet: TestClient, now: datetime) -> None:
-    kind = next(kind for kind, topic in TOPICS.items() if topic.advice.endswith("node patch"))
+    kind = next(kind for kind, topic in TOPICS.items() if str(topic.advice).endswith("node patch"))
     seen = tracking.Sighting(kind, "a1", "a1", "pve1", "/console/nodes", FORGED)
     fleet.app.state.control.database.write_now(lambda tx: tracking.record(tx, "team-default", [seen], now))
     viewer = sign_in_as(fleet, "viewer")

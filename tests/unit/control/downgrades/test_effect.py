@@ -115,7 +115,7 @@ def test_the_base_system_is_named_but_not_waited_for(sparing: Sparing) -> None:
 @pytest.mark.parametrize("name", ["lxcfs.service", "dbus.service", "dockerd", "a' 'nanny-ops reboot 1.service"])
 def test_a_service_that_no_order_can_restart_gets_a_reboot(name: str) -> None:
     step = downgrade_effect.restart_step([StaleService(name=name, why="protected")], "lxc:100", "100")
-    assert step == "run 'nanny-ops reboot 100'; the guest is down during the reboot"
+    assert str(step) == "run 'nanny-ops reboot 100'; the guest is down during the reboot"
 
 
 def test_a_downgrade_that_has_not_helped_offers_its_security_fix(node: Node) -> None:

@@ -161,7 +161,7 @@ def test_offered_maintenance_is_done_only_with_the_pinned_kernel(
     machine.packages, machine.probed, machine.reported = {}, found, found
     kernels = asdict(NodeKernels(previous=OLD, pin=PIN))
     database.write_now(lambda tx: agent_store.change(tx, "pve1", kernel_version=NEW, kernels=kernels))
-    assert "--reboot always --restart-containers --apply" in kernel_pin.boot_command("pve1", is_standalone=False)
+    assert "--reboot always --restart-containers --apply" in kernel_pin.boot_action("pve1", is_standalone=False).command
     nodes.patch("pve1", reboot="always", restart_containers=True)
     nodes.reach("reboot")
     database.write_now(lambda tx: agent_store.change(tx, "pve1", kernel_version=boots))

@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.patching.failure.downgrade_offer import reinstall_command
+from nanny_ops.control.patching.failure.downgrade_offer import reinstall_action
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.patch_report import Caution, RemainingPackage
 from nanny_ops.protocol.report import as_text
@@ -36,7 +36,7 @@ def test_a_left_release_is_reported_with_its_command_and_stays_planned(sim: Simu
 def test_the_command_that_undoes_its_downgrade_may_remove_the_old_package() -> None:
     steps = [("media", "1", "2"), ("codec7", "7", ""), ("codec8", "", "8")]
     packages = [ReplacedPackage(name=name, old_version=old, version=new) for name, old, new in steps]
-    command = reinstall_command("101", [RecentUpdate(source="media", packages=packages)], is_excluded=False)
+    command = reinstall_action("101", [RecentUpdate(source="media", packages=packages)], is_excluded=False).command
     assert command == "nanny-ops patch 101 --dist-upgrade --only media --include-held media"
 
 
