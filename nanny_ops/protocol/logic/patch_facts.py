@@ -14,6 +14,8 @@ from nanny_ops.protocol.logic.waiting_updates import needing_removal
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, PatchReport, Watch
 from nanny_ops.protocol.result_record import FieldName, ResultRecord
+from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import TROUBLE, UNKNOWN_KIND, WHY_NOT_UPDATED, Updater, as_package, is_same_version
 from nanny_ops.protocol.verdict import DOWN, TargetVerdict
@@ -326,7 +328,8 @@ def _texts(kind: Kind, names: Sequence[str], limit: int) -> list[str]:
         texts = [kind.text.format(names=name) for name in names[:limit]]
         return [*texts, f"and {len(names) - limit:,} more"] if names[limit:] else texts
     listed, files = first_of(names, limit), counted(len(names), "new configuration file")
-    return [kind.text.format(names=listed, files=files, of=listed and f" from {listed}")]
+    at = parse_reported(listed)  # the fact of an earlier backup is its time
+    return [kind.text.format(names=listed, files=files, of=f" from {moment(at)}" if at else "")]
 
 
 def _protection(report: PatchReport, *, changed: bool) -> Facts:

@@ -29,15 +29,15 @@ _COMMON_WORDS = frozenset(
 #: Further words with which the project's own values begin. A value with an unlisted word merely keeps its case.
 _OWN_WORDS = _COMMON_WORDS | frozenset(
     """
-    add all also and another approve are ask at before cancelled changes check choose contact continue copy
+    add all also and another approve are ask at before cancelled changes check choose completed contact continue copy
     correct could custom data do downgrade downgraded each ended excluded failed failing failure faulty find fix for
-    free guest health healthy held if image images in install installed interrupted job keep kept kernel later
-    manual missing more needs neither new newer nobody none not old only or other outside packages part partly
-    patch patched pinned possibly probe probes read reboot recheck recovered refused rehearsed reinstall release
-    remove removed repair repaired repeat restart restored retried roll rollback rollbacks rolled run running
-    scheduled search security see service services set sign since skip skipped snapshot some start stopped
-    suspected suspended take test tested that then these to too unchanged undone unhealthy unknown unlock until
-    update updated updates upgrade use versions wait waiting when while without working you your
+    free guest has health healthy held if image images in install installed interrupted job keep kept kernel later
+    manual missing more needs neither new newer nobody none not old only or other outside packages part partly patch
+    patched pinned possibly probe probes put read reboot recheck recovered refused rehearsed reinstall release remove
+    removed repair repaired repeat restart restored retried roll rollback rollbacks rolled run running scheduled
+    search security see service services set sign since skip skipped snapshot some start stopped suspected suspended
+    take test tested that then these to too unchanged undone unhealthy unknown unlock until update updated updates
+    upgrade use versions wait waiting when while without working you your
     """.split()  # noqa: SIM905
 )
 

@@ -49,8 +49,10 @@ def _count_unknown_hosts(tx: Tx, visit: Visit) -> int:
 
 @router.get("/updates/package")
 @directory.page("Package", "fleet#in-the-console")
-async def show_package(visit: AsVisit, paging: Paging, name: Name) -> Response:
+async def show_package(visit: AsVisit, paging: Paging, name: Name = "") -> Response:
     """Show where one package is pending; its name is in the query, since it may contain a slash."""
+    if not name:  # as from the search, which lists every page
+        return visit.redirect("/console/updates")
     wanted = package_store.PackageFilter(name=name, pending=True)
     found = await visit.control.database.read(
         lambda tx: package.find(tx, visit.person, wanted, None, paging.limit, paging.offset, visit.now)

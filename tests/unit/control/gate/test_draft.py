@@ -100,7 +100,9 @@ def test_a_hold_by_tag_refuses_its_package_on_those_guests_and_names_its_end(sit
         ExceptionRequest(package="openssl", scope="group", tag="prod", reason="Not yet.", expires_at=end),
     )
     site.order("other", only=["openssl"])
-    with pytest.raises(Conflict, match=f"is held until {end}:" if ends else "is held:"):
+    with pytest.raises(
+        Conflict, match=f"is held until {site.now + timedelta(days=1):%Y-%m-%d %H:%M} UTC:" if ends else "is held:"
+    ):
         site.order("app", only=["openssl"])
 
 
