@@ -46,6 +46,7 @@ _LOST_SERVICES: Rows = {
 _DEGRADED_SERVICES: Rows = {
     "Any other listener is closed, or a local socket has a new name.": (WRONG, RETRYING),
     "A web page or a custom check failed briefly and recovered.": (WRONG, 2 * WRONG),
+    "A [frequent path](#web-pages) of a site fails.": (WRONG, SILENT),
     "A custom check warns, or a secondary process of a service is suspended.": (WRONG,),
     "A service keeps exiting without an error, or no longer logs its regular activity.": (RETRYING,),
     "The clients of a restarted MQTT or AMQP broker, or of an unknown service with three or more, stay away.": (

@@ -1,13 +1,14 @@
-"""The other machines that a target cannot reach, as its programs have logged them."""
+"""The other machines that a target cannot reach, by its sockets and logs."""
 
 import ipaddress
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 
-from nanny_ops.diagnosis.verdict import Verdict
+from nanny_ops.diagnosis.measure import Values
+from nanny_ops.diagnosis.sources.local_servers import server_in
+from nanny_ops.protocol.diagnosis import Endpoint
 
-MAX_PEERS = 3
 _FAILED = re.compile(
     r"refused|timed out|no route to host|unreachable|(?:could ?n.t|can.?t|cannot|unable to) connect", re.IGNORECASE
 )
@@ -16,10 +17,17 @@ _CLIENT = re.compile(r"\bclient:? \[?[0-9a-f.:]+")
 _ADDRESS = re.compile(r"(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?![\w.]\w)|(?<=\[)[0-9a-f:]{3,39}(?=\])")
 
 
-def named_by(verdicts: Iterable[Verdict]) -> list[str]:
-    """Return the addresses in the quoted lines that tell of a failed connection."""
-    lines = (str(verdict.values.get(name) or "") for verdict in verdicts for name in ("error", "message"))
-    return list(dict.fromkeys(address for line in lines for address in in_line(line)))[:MAX_PEERS]
+def named_by(values: Values) -> Endpoint | None:
+    """Return the machine to which a connection has failed, by a measure of that connection or by its quoted line."""
+    if "reachable" in values:
+        is_remote_fault = not (values.get("local") or values["reachable"] or values.get("blocking_rule"))
+        host, _, port = str(values.get("peer") or "").rpartition(":")
+        return Endpoint(host=host.strip("[]"), port=int(port)) if is_remote_fault and port.isdecimal() else None
+    for line in (str(values.get(name) or "") for name in ("error", "message")):
+        if address := next(in_line(line), ""):
+            server = server_in(line)
+            return Endpoint(host=address, port=server[1] if server and server[0] == address else 0)
+    return None
 
 
 def in_line(line: str) -> Iterator[str]:

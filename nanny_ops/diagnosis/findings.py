@@ -5,7 +5,6 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from nanny_ops.diagnosis import failed_peers
 from nanny_ops.diagnosis.history import NO_CHANGES, History
 from nanny_ops.diagnosis.measure import Values, printable
 from nanny_ops.diagnosis.probes import PROBES
@@ -57,7 +56,6 @@ class Findings:
             ebpf_evidence="\n".join(printable(f"{trace.name}: {trace.summary}") for trace in traces if trace.success),
             healthy=healthy,
             working=list(self.working),
-            unreachable=failed_peers.named_by([*self.causes[:MAX_CAUSES], *self._leads()[:MAX_LEADS]]),
             unchecked=_by_reason(gaps),
             unchecked_count=len(dict(gaps)),
             partial=limit or self._lack(),

@@ -21,6 +21,8 @@ from nanny_ops.protocol.text.plural import first_of
 
 #: Changes that are named for a finding or in a summary, and related ones in the timeline.
 MAX_NAMED, MAX_RELATED = 3, 4
+#: Seconds from which the changes of one entry cannot share its time, which is shown to the minute.
+MIN_SPAN = 60
 #: The fields that say which service or program a measure is about.
 _NAMES = ("unit", "service", "program", "process", "source")
 
@@ -58,7 +60,7 @@ class History:
         related = list(dict.fromkeys([*behind, *asked]))[:MAX_RELATED]
         for change in related:
             kind = "configuration" if change.is_file and not is_module(change) else "packages"
-            yield _entry(change, kind, describe(change), related=True)
+            yield _entry([change], kind, describe(change), related=True)
         packages = [change for change in self.changes if not change.is_file]
         for run in runs(packages):
             if step := next(filter(None, map(release_of, sorted(run, key=lambda one: one.name != "base-files"))), ""):
@@ -66,26 +68,26 @@ class History:
                 name = f"to {self.release}" if self.release else step
                 counts = ", ".join(f"{len(group)} {action}" for action, group in _by_action(run).items())
                 text = f"Release upgrade {name}; packages: {counts}"
-                yield _entry(run[0], "release", text, related=any(change in run for change in related))
+                yield _entry(run, "release", text, related=any(change in run for change in related))
             elif others := [change for change in run if change not in related]:
-                yield _entry(others[0], "packages", _summary(others))
+                yield _entry(others, "packages", _summary(others))
         yield from self._files([change for change in self.changes if change.is_file and change not in related])
 
     def _files(self, files: list[Change]) -> Iterator[TimelineEntry]:
         """Summarise changed files; those of a newly installed package are no news."""
         for run in runs(list(filter(is_module, files))):
-            yield _entry(run[0], "packages", describe(run[0]) + (f", and {len(run) - 1} more" if len(run) > 1 else ""))
+            yield _entry(run, "packages", describe(run[0]) + (f", and {len(run) - 1} more" if len(run) > 1 else ""))
         groups: dict[str, list[Change]] = {"Changed": [], "Written along with packages": []}
         for change in itertools.filterfalse(is_module, files):
             if is_leftover(change) or change.name.endswith("/"):
-                yield _entry(change, "configuration", describe(change))
+                yield _entry([change], "configuration", describe(change))
             elif not by_package(change, self.changes):
                 groups["Changed"].append(change)
             elif not is_default(change, self.changes):
                 groups["Written along with packages"].append(change)
         for label, group in groups.items():
             for run in runs(group):
-                yield _entry(run[0], "configuration", f"{label}: {_names(run)}")
+                yield _entry(run, "configuration", f"{label}: {_names(run)}")
 
     def _behind(self, cause: Cause, values: Values) -> tuple[Suspect, list[Tie]]:
         """Return what a finding is about, with the finding as its first error, and its closest changes."""
@@ -123,8 +125,11 @@ def read_history(survey: Survey) -> History:
     return History(changes=known, suspects=suspects, now=now(survey), release=name, patched_since=patched_since(survey))
 
 
-def _entry(change: Change, kind: str, text: str, *, related: bool = False) -> TimelineEntry:
-    return TimelineEntry(at=stamp(instant(change.time)), kind=kind, text=text, related=related)
+def _entry(run: list[Change], kind: str, text: str, *, related: bool = False) -> TimelineEntry:
+    """Return the entry of some changes, latest first; it has the time of the latest, and says when they began."""
+    if (span := run[0].time - run[-1].time) >= MIN_SPAN:
+        text += f" (the first of these {format_value(span, 'seconds')} earlier)"
+    return TimelineEntry(at=stamp(instant(run[0].time)), kind=kind, text=text, related=related)
 
 
 def _by_action(run: list[Change]) -> dict[str, list[Change]]:

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
+from nanny_ops.diagnosis import failed_peers
 from nanny_ops.diagnosis.condition import holds
 from nanny_ops.diagnosis.measure import Values
 from nanny_ops.diagnosis.probes import PROBES
@@ -67,6 +68,7 @@ class Verdict:
             evidence=evidence + [f"However, {objection}" for objection in self.objections],
             plan=[self._step(advice) for advice in self.rule.plan if holds(advice.when, self.values)],
             never=[self.render(text) for text in self.rule.never],
+            unreachable=failed_peers.named_by(self.values),
         )
 
     def _step(self, advice: Advice) -> PlanStep:

@@ -108,6 +108,37 @@ class PlanStep:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Endpoint:
+    """The other end of a connection: an address or a name, and the port, which is 0 if it is unknown."""
+
+    host: str
+    port: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.host} port {self.port}" if self.port else self.host
+
+
+@dataclass(frozen=True, kw_only=True)
+class Peer:
+    """Another guest or node of the cluster to which a connection has failed."""
+
+    name: str
+    endpoint: Endpoint
+    #: The investigation that has examined it, with its commands and actions; empty if it was not examined.
+    investigation_id: str = ""
+    has_cause: bool = False
+    #: Why it was not examined, or only in part.
+    reason: str = ""
+
+    def describe(self) -> str:
+        """Return which machine it is, and what has become of its examination."""
+        result = "It was not examined."
+        if self.investigation_id:
+            result = f"{'A' if self.has_cause else 'No'} cause was found there ({self.investigation_id})."
+        return f"{self.endpoint} belongs to {self.name}. {result} {self.reason}".rstrip()
+
+
+@dataclass(frozen=True, kw_only=True)
 class Cause:
     """A rule that matched, or the answer of a model, with its evidence."""
 
@@ -122,6 +153,10 @@ class Cause:
     stance_reason: str = ""
     #: What a model gave as evidence, though it stands in nothing that the model was sent.
     unverified: list[str] = field(default_factory=list)
+    #: The other machine to which, by this finding, a connection has failed.
+    unreachable: Endpoint | None = None
+    #: The name of the peer on which it was found; empty for the target of the investigation.
+    machine: str = ""
 
     def warnings(self) -> list[str]:
         """Return ``never`` as sentences that cannot be taken for advice, even without their heading."""
@@ -172,5 +207,5 @@ class Diagnosis:
     disputed: list[Cause] = field(default_factory=list)
     #: The services, ports and sockets that were seen serving; empty if the target has no last good state.
     working: list[str] = field(default_factory=list)
-    #: The addresses of other machines to which a connection has failed, according to the quoted log lines.
-    unreachable: list[str] = field(default_factory=list)
+    #: The guests and nodes to which a connection has failed; their findings are among ``causes`` and ``leads``.
+    peers: list[Peer] = field(default_factory=list)

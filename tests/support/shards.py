@@ -65,6 +65,7 @@ SHARDS = (
             *_tests("integration/control", "console_browser", "cve_browser", "first_night_browser", "join_browser"),
             *_tests("integration/control", "sub_path_browser", "maintenance_console", "notification_console"),
             *_tests("integration/control", "rollout_console", "schedule_pages", "downgrade_browser"),
+            *_tests("integration/control", "forms_browser", "present_browser"),
         ),
     ),
     Shard(
@@ -76,7 +77,7 @@ SHARDS = (
         files=(
             *_tests("machines", "profile", "followed_faults", "diagnose_scenarios", "public_problem"),
             *_tests("integration", "backlog", "each_reading_lost"),
-            *_tests("e2e", "own_assistant"),
+            *_tests("e2e", "own_assistant", "investigation_peers"),
         ),
     ),
     Shard("upgrades", files=_tests("machines", "upgrade", "new_address", "lost_container"), processes=4),
@@ -119,7 +120,7 @@ SHARDS = (
         "apt",
         files=(
             *_tests("integration", "apt_cache", "apt_left", "apt_own_upgrade", "apt_releases", "apt_versions"),
-            *_tests("integration", "apt_other_release"),
+            *_tests("integration", "apt_other_release", "apt_supply"),
             "tests/unit/patch_scripts/test_apt_replacement.py",
         ),
         repeats=_tests("integration", "apt_faults", "apt_stops"),

@@ -22,6 +22,7 @@ def render(diagnosis: Diagnosis) -> str:
     leads = [_title_lines(diagnosis, lead) if answers else _cause_lines(diagnosis, lead) for lead in diagnosis.leads]
     disputed = [line for cause in diagnosis.disputed for line in _title_lines(diagnosis, cause)]
     sections += [
+        ("Other machines", [peer.describe() for peer in diagnosis.peers]),
         ("Found by the rules, disputed by the model", disputed),
         ("Leads (possibly intended or unrelated)", [line for lines in leads for line in lines]),
         ("Traces", diagnosis.ebpf_evidence.splitlines()),

@@ -13,15 +13,15 @@ from functools import partial
 from msgspec import to_builtins
 
 from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.investigations import kind as investigation_kind
+from nanny_ops.control.investigations import peers, transcripts
 from nanny_ops.control.investigations import store as investigation_store
-from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.action import Approvals, proposed_actions
 from nanny_ops.control.investigations.context import readable_folders, with_changes
 from nanny_ops.control.investigations.model import Decision
 from nanny_ops.control.investigations.patch_cause import with_story
-from nanny_ops.control.investigations.peers import with_peers
 from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.investigations.step import check_step, limit_results, read_results, with_omissions
 from nanny_ops.control.investigations.transcripts import ASSISTANT, RULES, Transcript
@@ -42,6 +42,9 @@ GRACE = timedelta(seconds=90)
 #: Characters that are kept of a system's description, and of a cause as the order's reason.
 DESCRIPTION_CAP, REASON_CAP = 16_000, 500
 ABANDONED = "The agent did not continue within the time limit."
+REVOKED = "The agent was revoked before the investigation ended."
+#: Seconds between two looks at the investigation of another machine.
+PEER_INTERVAL = 0.5
 #: Ends the turns of an assistant's step, since an agent stops only at a diagnosis. It is not stored.
 STEP_ENDED = Diagnosis(root_cause="The assistant has the results of its step.", resolution_plan="", confidence="Low")
 
@@ -106,11 +109,15 @@ class Investigator:
         return await asyncio.shield(self._deciding[key])
 
     async def expire_overdue(self) -> None:
-        """End investigations whose agent has stopped taking turns, with what is known so far."""
-        for order in await self.database.read(investigation_store.running):
-            if Transcript(order).deadline + GRACE <= self.clock():
+        """End investigations whose agent has stopped taking turns or was revoked, with what is known so far."""
+        running = await self.database.read(investigation_store.running)
+        ids = {order.agent_id for order in running}
+        agents = await self.database.read(partial(agent_store.get_many, ids=ids)) if ids else {}
+        for order in running:
+            is_revoked = order.agent_id in agents and agents[order.agent_id].status == "revoked"
+            if is_revoked or Transcript(order).deadline + GRACE <= self.clock():
                 transcript = await self.database.read(partial(transcripts.load, order=order))
-                decision = await self.planner.conclude(transcript, ABANDONED)
+                decision = await self.planner.conclude(transcript, REVOKED if is_revoked else ABANDONED)
                 await self._update(transcript, partial(self._store, decision=decision, status=Status.EXPIRED))
 
     async def stop(self) -> None:
@@ -131,9 +138,18 @@ class Investigator:
                     decision = await self.planner.conclude(transcript, error.message)
                     await self._update(transcript, partial(self._store, decision=decision, status=Status.FAILED))
                 raise
-            transcript = await self._update(transcript, partial(self._store, decision=decision, uses_shell=uses_shell))
+            transcript = await self._apply(transcript, decision, uses_shell=uses_shell)
             usage = decision.usage
         return answer
+
+    async def _apply(self, known: Transcript, decision: Decision, *, uses_shell: bool) -> Transcript:
+        """Store a decision. A diagnosis waits for the other machines that are examined, until the time limit."""
+        store, position = partial(self._store, decision=decision, uses_shell=uses_shell), _position(known)
+        while True:
+            current = await self._update(known, store)
+            if current.order.status in ENDED or _position(current) != position:
+                return current
+            await asyncio.sleep(PEER_INTERVAL)
 
     async def _decide(self, transcript: Transcript) -> Decision:
         if added := investigation_kind.spec_of(transcript.order).step:
@@ -180,7 +196,11 @@ class Investigator:
         if investigation_kind.spec_of(transcript.order).step:
             transcript.order = _finish_step(tx, transcript, status, now)
             return
-        transcript.order = _finish(tx, transcript, content, decision.provider, status, now)
+        own = with_story(tx, transcript.order, content)
+        diagnosis = peers.follow(tx, transcript, own, now, may_wait=status is Status.COMPLETED)
+        if diagnosis is None:
+            return
+        transcript.order = _finish(tx, transcript, diagnosis, decision.provider, status, now)
         if status is Status.COMPLETED:
             self.approvals.complete(tx, transcript.order, content, now)
 
@@ -213,9 +233,7 @@ def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
 def _finish(
     tx: Tx, transcript: Transcript, diagnosis: Diagnosis, provider: str, status: Status, now: datetime
 ) -> StoredOrder:
-    diagnosis = with_changes(
-        tx, transcript.order, with_story(tx, transcript.order, with_peers(tx, transcript.order, diagnosis)), now
-    )
+    diagnosis = with_changes(tx, transcript.order, diagnosis, now)
     result = {
         "resolution": f"{diagnosis.root_cause}\n{diagnosis.resolution_plan}".strip(),
         "diagnosis": diagnosis,

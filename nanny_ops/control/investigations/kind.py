@@ -73,6 +73,13 @@ class InvestigationSpec:
     rules_only: bool = False
     #: The only step of this order, which then has results but no diagnosis.
     step: AssistantStep | None = None
+    #: The investigation whose target cannot reach this one's, and whose answer has its findings; see ``peers``.
+    peer_of: str = ""
+
+    @property
+    def is_part(self) -> bool:
+        """Return whether the order serves another investigation, and answers nobody by itself."""
+        return self.step is not None or bool(self.peer_of)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -162,8 +169,14 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         return replace(response, actions=[_current(tx, action) for action in response.actions])
 
     def is_quiet(self, order: StoredOrder) -> bool:
-        """Return whether this is an assistant's step, whose end says nothing about its target."""
-        return spec_of(order).step is not None
+        """Return whether this is a part of another investigation, which gives the one answer."""
+        return spec_of(order).is_part
+
+    def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Cancel the examination of another machine, for which nobody waits any more."""
+        for other in order_store.open_of_kind(tx, order.team_id, self.name):
+            if spec_of(other).peer_of == order.id:
+                lifecycle.cancel(tx, other, f"The investigation {order.id} has ended.", now)
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Name the most likely cause, if one was found, and the first rule that stands, which identifies it."""
@@ -171,7 +184,8 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
         if diagnosis is None:
             return {}
         if diagnosis.causes:
-            first, rule = diagnosis.causes[0], [*of_rules(diagnosis), *diagnosis.causes][0].rule
+            first, ruled = diagnosis.causes[0], [*of_rules(diagnosis), *diagnosis.causes][0]
+            rule = f"{ruled.rule} on {ruled.machine}" if ruled.machine else ruled.rule
             return {"cause": (statement(diagnosis) if first == diagnosis.opinion else first.title)[:500], "rule": rule}
         # A forged log line must not silence an alert. Leads have low confidence.
         strong = [cause for cause in diagnosis.disputed if cause.confidence != "Low"]

@@ -23,8 +23,9 @@ def running(tx: Tx) -> list[StoredOrder]:
 
 
 def targets_since(tx: Tx, team_id: str, created_by: str, since: datetime) -> set[tuple[str, str]]:
-    """Return agent and target of the investigations that somebody has started since a time."""
+    """Return agent and target of the investigations that somebody has started since a time, without peers."""
     chosen = (operations.c.team_id == team_id) & _INVESTIGATION & (operations.c.created_at > since)
+    chosen &= func.coalesce(operations.c.request["peer_of"].as_string(), "") == ""
     query = select(operations.c.agent_id, operations.c.target).where(chosen & (operations.c.created_by == created_by))
     return {(row.agent_id, row.target) for row in tx.connection.execute(query)}
 

@@ -17,7 +17,7 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.diagnosis import Scope, StepResults
 from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationStep
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.text.clock import parse_stamp
+from nanny_ops.protocol.text.clock import parse_stamp, stamp
 from nanny_ops.protocol.watch import STEP
 
 #: The provider of steps and diagnoses that no model has written.
@@ -124,7 +124,7 @@ def add_note(tx: Tx, transcript: Transcript, note: str, author: str, now: dateti
 def add_step(tx: Tx, transcript: Transcript, step: InvestigationStep, now: datetime) -> None:
     """Store a step; a fully refused one ends at once."""
     transcript.steps.append(step)
-    progress = _progress(step, "running", step.requested.reasoning, now)
+    progress = _progress(step.number, step.started_at, "running", step.requested.reasoning, now)
     event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"step": to_builtins(step)}), progress], now)
     if step.permitted is None:
         add_results(tx, transcript, StepResults(), now)
@@ -138,8 +138,14 @@ def add_results(tx: Tx, transcript: Transcript, results: StepResults, now: datet
         ebpf_results=[*results.ebpf_results, *step.refused.ebpf_results],
     )
     transcript.steps[-1] = replace(step, results=merged)
-    progress = _progress(step, "ok" if step.permitted else "failed", summary(merged), now)
+    progress = _progress(step.number, step.started_at, "ok" if step.permitted else "failed", summary(merged), now)
     event_store.emit_all(tx, transcript.order, [(TRANSCRIPT, {"results": to_builtins(merged)}), progress], now)
+
+
+def add_peer(tx: Tx, transcript: Transcript, earlier: int, text: str, now: datetime) -> None:
+    """Tell followers that another machine is being examined, after so many ``earlier`` ones."""
+    kind, data = _progress(len(transcript.steps) + earlier + 1, stamp(now), "running", text, now)
+    event_store.emit(tx, transcript.order, kind, data, now)
 
 
 def add_tokens(tx: Tx, order: StoredOrder, tokens: int, episode_id: str, now: datetime) -> None:
@@ -147,14 +153,14 @@ def add_tokens(tx: Tx, order: StoredOrder, tokens: int, episode_id: str, now: da
     event_store.emit(tx, order, TOKENS, {"tokens": tokens, "episode_id": episode_id}, now)
 
 
-def _progress(step: InvestigationStep, outcome: str, reason: str, now: datetime) -> tuple[str, dict[str, Any]]:
+def _progress(number: int, started_at: str, outcome: str, reason: str, now: datetime) -> tuple[str, dict[str, Any]]:
     return STEP, {
-        "number": step.number,
-        "name": f"step {step.number}",
+        "number": number,
+        "name": f"step {number}",
         "outcome": outcome,
         "reason": plain(" ".join(reason[:REASON_CAP].split())),
-        "started_at": step.started_at,
-        "duration_ms": max(0, (now - parse_stamp(step.started_at)) // timedelta(milliseconds=1)),
+        "started_at": started_at,
+        "duration_ms": max(0, (now - parse_stamp(started_at)) // timedelta(milliseconds=1)),
     }
 
 

@@ -57,10 +57,15 @@ def request_for(agent_id: str, target: str, issue: str) -> InvestigationRequest:
     return InvestigationRequest(agent_id=agent_id, vmid=vmid, issue=issue[:MAX_ISSUE])
 
 
+def author(name: str, team_id: str) -> Person:
+    """Return the rights with which an automatic investigation is placed."""
+    return Person(name, name, name, is_admin=False, roles={team_id: "operator"})
+
+
 def open_investigations(tx: Tx, agent_id: str) -> list[StoredOrder]:
-    """Return the investigations of an agent that have not ended, without the steps of assistants."""
+    """Return the investigations of an agent that have not ended, without the parts of others."""
     found = [order for order in order_store.open_of(tx, agent_id) if order.kind == "investigation"]
-    return [order for order in found if investigation_kind.spec_of(order).step is None]
+    return [order for order in found if not investigation_kind.spec_of(order).is_part]
 
 
 def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
@@ -117,9 +122,8 @@ def place(tx: Tx, triggers: list[Trigger], settings: Settings, now: datetime) ->
         if name == SCHEDULE and (request.agent_id in busy or open_investigations(tx, request.agent_id)):
             busy.add(request.agent_id)
             continue
-        person = Person(name, name, name, is_admin=False, roles={trigger.team_id: "operator"})
         try:
-            order_service.place(tx, person, "investigation", request, trigger.key, now)
+            order_service.place(tx, author(name, trigger.team_id), "investigation", request, trigger.key, now)
         except NannyError as error:
             _log_refusal(trigger, error.message)
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from itertools import islice
 
 from nanny_ops.diagnosis.sources.log_line import FAILURE, LogLine
 
@@ -54,6 +55,14 @@ _EMPTY = re.compile(
     r"|(?:Fatal errors|Error\(s\)) found in configuration"
     rf"|^(?:{_OPENRC_FAILURE})|no matching processes found$"
 )
+_LEAVING = re.compile(
+    r"(?i)\b(?:exit(?:ing|ed)?|terminat(?:ing|ed)|abort(?:ing|ed)|quitting|shutting down|giving up)\b"
+)
+#: The words with which a program says that it ends, and not why.
+_NO_REASON = re.compile(
+    r"(?i)\b(?:fatal|critical|errors?|fail(?:ed|ure)|due|to|because|of|previous|above|an?|the|with|now|is|will|code"
+    r"|status|command|process|program|application|server|service|level|msg|time|startup|unrecoverable)\b"
+)
 #: What stray visitors cause too, so that it is at most a warning.
 _STRAY = re.compile(
     r'(?i)(?:open|stat)\(\) "[^"]*" failed \(2: .*client: |script .* not found or unable|File does not exist: '
@@ -76,6 +85,20 @@ _WRAPPED = re.compile(r"(?=.{60,80}$).*(?: [a-z]+,?){3}")
 _REST_OF_SENTENCE = re.compile(r"(?:[a-z]+,? )*[a-z]+\.(?= |$)")
 
 
+def announces_exit(text: str) -> bool:
+    """Return whether a line only says that its program ends; the first word may be the program's name."""
+    before, *after = _LEAVING.split(text)
+    if not after:
+        return False
+    words = [re.findall(r"[^\W\d_][\w.-]+", _NO_REASON.sub("", part)) for part in (before, " ".join(after))]
+    return len(words[0]) < 2 and not words[1] and not (words[0] and _REASON.search(before))
+
+
+def rank(line: LogLine) -> tuple[int, bool]:
+    """Return a key by which the line that tells the most is the greatest."""
+    return gravity(line.text), not announces_exit(line.text)
+
+
 def gravity(text: str) -> int:
     """Return how much a line tells about a failure: 0, WARNING, ERROR or FATAL, and one more if it gives a reason."""
     if text[:1].isspace() or _EMPTY.search(text):
@@ -86,7 +109,7 @@ def gravity(text: str) -> int:
         return FATAL
     fatal, mild = _FATAL.search(text), _MILD.search(text[:80])
     if _EXCEPTION.match(text) or (fatal and not (mild and mild.start() < fatal.start())):
-        return FATAL + bool(_REASON.search(text))
+        return ERROR if announces_exit(text) else FATAL + bool(_REASON.search(text))
     if not (error := _ERROR.search(text)):
         return WARNING if mild and mild[0].lower().startswith(("warn", "[w")) and "deprecat" not in text.lower() else 0
     return WARNING if mild and mild.start() <= error.start() else ERROR + bool(_REASON.search(text))
@@ -115,7 +138,7 @@ def first_error(lines: Sequence[LogLine]) -> LogLine | None:
 
 def _origin(lines: Sequence[LogLine]) -> LogLine | None:
     """Return the gravest line, or the error that began its cascade, unless it explains that error in the next line."""
-    gravest = max(lines, key=lambda line: gravity(line.text), default=None)
+    gravest = max(lines, key=rank, default=None)
     if gravest is None or gravity(gravest.text) < ERROR:
         return gravest
     level = FATAL if gravity(gravest.text) >= FATAL else ERROR
@@ -128,7 +151,7 @@ def latest_error(lines: Sequence[LogLine]) -> LogLine | None:
     errors = [line for line in lines if gravity(line.text)]
     end = min((line.age or 0 for line in errors), default=0)
     recent = [line for line in reversed(errors) if (line.age or 0) - end <= 1800]
-    return _completed(max(recent, key=lambda line: gravity(line.text), default=None), lines)
+    return _completed(max(recent, key=rank, default=None), lines)
 
 
 def last_attempt(journal: Sequence[LogLine]) -> list[LogLine]:
@@ -151,9 +174,13 @@ def reason_of(journal: Sequence[LogLine]) -> LogLine | None:
     lines = last_attempt(journal)
     error = first_error(lines)
     crash = next((line for line in lines if CRASH.search(line.text)), None)
-    if error and gravity(error.text) >= (FATAL if crash else ERROR):
+    if error and gravity(error.text) >= (FATAL if crash else ERROR) and not announces_exit(error.text):
         return error
-    return crash or next((line for line in reversed(lines) if line.text[:1].strip()), None)
+    said = [line for line in reversed(lines) if line.text[:1].strip()]
+    if said and announces_exit(said[0].text):
+        telling = (line for line in said if not announces_exit(line.text))
+        said = [line for line in islice(telling, 1) if gravity(line.text) or not _MILD.search(line.text[:80])] or said
+    return crash or next(iter(said), None)
 
 
 def since_change(earlier: Iterable[str], texts: Sequence[str], *, has_ended: bool = False) -> str:
@@ -175,6 +202,8 @@ def since_change(earlier: Iterable[str], texts: Sequence[str], *, has_ended: boo
     has_failed = any(line.source and "Failed with result" in line.text for line in lines)
     reason = reason_of(lines) if has_ended or exits or has_failed else None
     latest = latest_error([line for line in lines if not line.source])
+    if reason and latest and announces_exit(latest.text):
+        return reason.text
     for line in (reason, latest):
         if line and (gravity(line.text) >= ERROR or CRASH.search(line.text)):
             return line.text

@@ -9,7 +9,6 @@ from datetime import UTC, datetime
 from nanny_ops.diagnosis.measure import MAX_TEXT
 from nanny_ops.diagnosis.sources import decisive_line, local_servers, named_objects, proxy_routes
 from nanny_ops.diagnosis.sources.counters import extract, known_time
-from nanny_ops.diagnosis.sources.decisive_line import gravity
 from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.named_objects import Check
 from nanny_ops.diagnosis.sources.process_table import list_open_files, open_files, processes
@@ -237,9 +236,9 @@ def _decisive(survey: Survey, unit: Unit, logs: list[list[LogLine]]) -> LogLine 
     return max(filter(None, found), key=_weight, default=None)
 
 
-def _weight(line: LogLine) -> int:
+def _weight(line: LogLine) -> tuple[int, bool]:
     """Rank a signal above the errors in a file, which a crashing program seldom gets to write."""
-    return decisive_line.FATAL if decisive_line.CRASH.search(line.text) else gravity(line.text)
+    return (decisive_line.FATAL, True) if decisive_line.CRASH.search(line.text) else decisive_line.rank(line)
 
 
 def _restarted(journal: list[LogLine]) -> bool:

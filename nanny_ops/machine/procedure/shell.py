@@ -37,6 +37,7 @@ _PARTS = {
     "owners": ("file_owners", "init/managers"),
     "uses": ("file_owners", "init/managers", "unread"),
     "plugins": ("own_program",),
+    "web/frequent_paths": ("logs/vocabulary.awk",),
     "signs": (*_LOG_FILES, "logs/vocabulary.awk", "logs/stamps.awk", "logs/permanent_errors", "logs/repeats"),
 }
 #: The scripts that ask the init system, through the functions in the folder ``init``.

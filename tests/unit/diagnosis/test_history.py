@@ -93,10 +93,19 @@ def test_a_release_upgrade_is_one_entry_and_no_cause_on_a_healthy_system() -> No
         [
             "The system booted",
             "/etc/ssh/sshd_config was kept, and the package's new version was left as .ucf-dist",
-            "Release upgrade to Debian GNU/Linux 12 (bookworm); packages: 1501 upgraded, 1 removed",
+            (
+                "Release upgrade to Debian GNU/Linux 12 (bookworm); packages: 1501 upgraded, 1 removed"
+                " (the first of these 26.7 min earlier)"
+            ),
         ],
     )
     assert "Release upgrade" in diagnosis.resolution_plan
+
+
+def test_installations_that_are_minutes_apart_do_not_share_one_time() -> None:
+    outputs = machine({"install jq:amd64 <none> 1.6": 840, "install tree:amd64 <none> 2.1": 600})
+    (entry,) = (one for one in replay(MACHINE, outputs).diagnosis.timeline if one.kind == "packages")
+    assert entry.text == "Packages installed: jq, tree (the first of these 4 min earlier)"
 
 
 def test_earlier_boots_and_the_guests_configuration_since_its_snapshot_are_in_the_timeline() -> None:

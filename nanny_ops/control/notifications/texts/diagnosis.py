@@ -12,7 +12,7 @@ from nanny_ops.control.notifications.texts.text import Text
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.finding import TOPICS, headline
 from nanny_ops.protocol.logic.opinion import in_order, statement
-from nanny_ops.protocol.logic.timeline import timeline_lines
+from nanny_ops.protocol.logic.timeline import LEAD, timeline_lines
 from nanny_ops.protocol.text.plural import counted
 
 
@@ -60,12 +60,13 @@ def _diagnosis(tx: Tx, order_id: str) -> list[str]:
         return []
     entries = [entry for entry in diagnosis.timeline if entry.related] or diagnosis.timeline
     changes = [f"Changed: {line}" for line in timeline_lines(replace(diagnosis, timeline=entries))[:3]]
-    if not (answers := in_order(diagnosis)):  # the task's reason has the leads
-        return changes
+    peers = [peer.describe() for peer in diagnosis.peers]
+    if not (answers := in_order(diagnosis)):  # the task's reason has the leads of its target
+        return [*peers, *(f"{LEAD} {lead.title}" for lead in diagnosis.leads if lead.machine), *changes]
     first, *others = answers
     steps = [f"Action: {step.text}" for step in first.plan[:3]]
     if first == diagnosis.opinion:
         steps = [*(f"The model advises: {step.text}" for step in first.plan[:3]), *first.warnings()]
     found = [statement(diagnosis) if item == diagnosis.opinion else f"Also found: {item.title}" for item in others[:3]]
     disputed = [f"Disputed by the model: {cause.title}" for cause in diagnosis.disputed[:3]]
-    return [*first.evidence[:3], *steps, *found, *disputed, *changes]
+    return [*first.evidence[:3], *steps, *found, *disputed, *peers, *changes]

@@ -24,6 +24,7 @@ from nanny_ops.machine.procedure.health.kinds import (
     signs,
     user_managers,
     web_pages,
+    web_paths,
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
 from nanny_ops.machine.procedure.health.network import outage
@@ -46,9 +47,10 @@ KINDS = (
     signs.KIND,
     log_errors.LINES,
     log_errors.KIND,
+    web_paths.KIND,
 )
 #: These need a series of looks, or say nothing of how the target works now.
-_ONLY_IN_A_WATCH = (next_start.KIND, signs.KIND, log_errors.LINES, log_errors.KIND)
+_ONLY_IN_A_WATCH = (next_start.KIND, signs.KIND, log_errors.LINES, log_errors.KIND, web_paths.KIND)
 #: The logs of a node also tell of the reboot of its neighbours, of its guests, and of sessions that have expired.
 _NOT_ON_A_NODE = (log_errors.LINES, log_errors.KIND)
 

@@ -67,6 +67,8 @@ class Look:
     rows: list[str] = field(default_factory=list)
     #: The state of each page by its URL; see :mod:`nanny_ops.machine.procedure.health.web.pages`.
     pages: dict[str, str] = field(default_factory=dict)
+    #: The status of each frequent path by its URL, or 0 without an answer; only a watch requests them.
+    paths: dict[str, int] = field(default_factory=dict)
     #: The first words of each page.
     texts: dict[str, str] = field(default_factory=dict)
     #: ``http``, ``https`` or nothing for each port that has shown it, such as ``tcp/3000``; and the pages that ask

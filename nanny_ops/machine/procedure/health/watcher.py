@@ -16,6 +16,7 @@ from nanny_ops.machine.procedure.health import (
     dns_port,
     evidence,
     fetching,
+    path_fetching,
     result,
     sample,
 )
@@ -96,6 +97,7 @@ class Watcher:
             is_carried = self._baseline is not None and self._baseline.is_carried
             seen = fetching.again(context, judgement.course, sample.parse(answers), is_carried=is_carried)
             seen = replace(seen, answers=caller.again(context, judgement.course, seen))
+            seen = replace(seen, paths=path_fetching.again(context, judgement.course.before, seen))
             if not is_carried:  # a forged baseline could name any machine
                 seen = outage.with_tries(context.target, judgement.course.before, seen, judgement.findings)
         except (MachineError, StepFailed) as error:
@@ -138,6 +140,8 @@ class Watcher:
             seen = fetching.first(self._context, sample.parse(answers))
             seen = replace(seen, answers=caller.first(self._context, seen))
             unsteady = fetching.unsteady_pages(self._context, seen) if self._stage == "before" else []
+            if self._stage == "before":
+                seen = replace(seen, paths=path_fetching.first(self._context, seen))
         except (MachineError, StepFailed) as error:
             self.health = None, str(error)
             return

@@ -4,36 +4,25 @@ The path comes from a log, and any visitor can write to a log. So only a plain `
 front page the health check requests anyway. No redirect is followed, and only the status of the reply is used.
 """
 
-import re
 from dataclasses import replace
 
 from nanny_ops.machine.procedure.health import fetching
 from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.web import pages
+from nanny_ops.machine.procedure.health.web import pages, safe_path
 from nanny_ops.machine.procedure.health.web.pages import Page
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.regression import Regression
 
 #: Sites that are asked, since a log does not say which site a request was for.
 MAX_SITES = 5
-#: A route has ``*`` in place of a number, a token or an escape, and ends with ``...`` if it stands for many routes.
-_PLAIN_GET = re.compile(r"GET /((?:[A-Za-z][\w-]*(?:\.[A-Za-z]+)?(?:/|$)){0,4})", re.ASCII)
-#: Parts of paths at which applications act on a ``GET``, or which they only serve to local clients.
-_ACTION = re.compile(
-    r"log.?(out|off)|sign.?(out|off)|delet|remov|destroy|drop|purg|flush|clear|clean|reset|start|stop|reboot|shutdown"
-    r"|reload|refresh|kill|quit|cron|job|task|queue|run|exec|trigger|hook|callback|sync|import|export|backup|restore"
-    r"|install|setup|update|upgrade|migrat|deploy|build|send|submit|confirm|verif|activat|enable|disable|toggle|switch"
-    r"|subscri|approv|cancel|creat|edit|save|pay|checkout|token|admin|internal|debug|cgi"
-    r"|(?<![a-z])(add|set|new|on|off|open|close|(un)?lock|do)(?![a-z])",
-    re.IGNORECASE,
-)
 
 
 def path_of(symptom: Regression) -> str | None:
     """Return the path of a request that is safe to repeat, without its first slash; None for any other symptom."""
-    found = _PLAIN_GET.fullmatch(symptom.subject) if symptom.signal == "request" else None
+    method, _, route = symptom.subject.partition(" ")
     has_worked = symptom.count_before is not None and symptom.count_before.good > 0
-    return found[1] if found and has_worked and not _ACTION.search(found[1]) else None
+    is_plain_get = symptom.signal == "request" and method == "GET" and safe_path.is_safe(route)
+    return route[1:] if is_plain_get and has_worked else None
 
 
 def reproduce(context: JobContext, good: Look, now: Look, symptom: Regression) -> str:

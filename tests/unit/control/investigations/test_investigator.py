@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.investigations.investigator import GRACE, Turn
+from nanny_ops.control.fleet import agent_decision
+from nanny_ops.control.investigations.investigator import GRACE, REVOKED, Turn
 from nanny_ops.control.orders import leases, order_service
 from nanny_ops.errors import (
     BadRequest,
@@ -108,6 +109,14 @@ async def test_unresponsive_agent_leaves_a_partial_diagnosis(site: Site) -> None
     diagnosis = site.get(key).diagnosis
     assert "did not continue" in diagnosis.partial
     assert diagnosis.causes[0].rule == "disk-full"
+
+
+async def test_the_investigation_of_a_revoked_agent_ends_at_once(site: Site) -> None:
+    key = site.place()
+    await site.turn(key)
+    site.write(lambda tx: agent_decision.revoke(tx, PERSON, AGENT.id, site.now))
+    await site.investigator.expire_overdue()
+    assert (site.get(key).status, site.get(key).diagnosis.partial) == ("expired", REVOKED)
 
 
 async def test_turns_of_others_are_refused(site: Site) -> None:

@@ -11,10 +11,10 @@ from tests.support.operator_client import sign_in_as, submit
 from tests.unit.control.investigations.test_combination import FOUND, QUOTE, answer
 
 
-def test_a_question_starts_one_unless_it_is_too_short(console: TestClient, fleet: TestClient) -> None:
+def test_a_question_starts_one_unless_it_is_empty(console: TestClient, fleet: TestClient) -> None:
     form, target = ("/console/guests/guest-100", "/console/investigations"), {"agent_id": "a1", "vmid": "lxc-100"}
-    assert "at least 10 characters" in submit(console, *form, **target, issue="Why?").text
-    path = submit(console, *form, **target, issue="Why is this slow?").url.path
+    assert "at least 10 characters" in submit(console, *form, **target, issue="").text
+    path = submit(console, *form, **target, issue="Slow").url.path
     assert path in console.get("/console/investigations").text
     assert "needs the role operator" in sign_in_as(fleet, "viewer").get(path).text
     assert "There is no action 1" in submit(console, path, f"{path}/actions/1/approve").text
@@ -32,6 +32,17 @@ def test_unchecked_checks_are_counted_and_each_warning_begins_with_do_not(
     page = console.get(f"/console/investigations/{key}").text
     assert '<h2>Not checked</h2><span class="badge unknown">3</span>' in page
     assert "<li>Do not delete backups.</li>" in page
+
+
+def test_another_machine_links_to_its_investigation(console: TestClient, fleet: TestClient) -> None:
+    order = fleet.post("/api/orders", json={"kind": "investigation", "agent_id": "a1", "issue": "Why is it slow?"})
+    peer = {"name": "guest <b>db (102)", "endpoint": {"host": "192.0.2.5"}, "investigation_id": "inv-2"}
+    diagnosis = {"root_cause": "No cause found.", "resolution_plan": "", "confidence": "Low", "peers": [peer]}
+    key, result = order.json()["id"], {"diagnosis": diagnosis}
+    fleet.app.state.control.database.write_now(lambda tx: order_store.change(tx, key, result=result))
+    page = console.get(f"/console/investigations/{key}").text
+    assert "192.0.2.5 belongs to guest &lt;b&gt;db (102). No cause was found there" in page
+    assert 'href="/console/investigations/inv-2"' in page
 
 
 def test_leads_and_the_timeline_are_shown_once(console: TestClient, fleet: TestClient) -> None:

@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.investigations import patch_cause, peers, trigger
+from nanny_ops.control.investigations import patch_cause, trigger
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import failure_history
@@ -51,18 +51,3 @@ def test_a_failure_that_the_checks_contradict_is_only_a_lead(database: Database,
 
     assert rules(lost) == ([FULL.rule], [patch_cause.RULE])
     assert rules(["cron.service"]) == ([patch_cause.RULE, FULL.rule], [])
-
-
-def test_the_guest_behind_an_unreachable_address_is_named(database: Database, now: datetime) -> None:
-    sim = TroubledFleet(database, now, "shop", "mail")
-    sim.order("shop")
-    sim.report("mail", body={"addresses": ["192.0.2.103"]})
-    (order,), _ = database.read_now(lambda tx: order_store.page(tx, None, [TEAM], 1, 0))
-
-    def plan(address: str) -> str:
-        seen = replace(OF_RULES, unreachable=[address])
-        return database.read_now(lambda tx: peers.with_peers(tx, order, seen)).resolution_plan
-
-    assert plan("192.0.2.103").startswith("192.0.2.103 is the guest mail (")
-    assert plan("192.0.2.103").endswith("run 'nanny-ops investigate mail'.\nEnlarge it.")
-    assert plan("192.0.2.10") == "Enlarge it."

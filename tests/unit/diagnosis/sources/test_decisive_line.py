@@ -60,6 +60,37 @@ LOGS = {
         ">>> 'legacy yes'",
         "=Bad directive or wrong number of arguments",
     ],
+    "missing file": ["* Started a.service - A.", "=No such file: /etc/shop.conf"],
+    "redis file": [
+        "=Can't open the append-only file: Permission denied",
+        "Fatal error, exiting",
+    ],
+    "haproxy": [
+        "=[ALERT]    (312) : Binding [/etc/haproxy/haproxy.cfg:9] for frontend web: cannot bind socket",
+        "[ALERT]    (312) : [/usr/sbin/haproxy.main()] Some protocols failed to start their listeners! Exiting.",
+    ],
+    "bind": [
+        "=/etc/bind/named.conf:12: missing ';' before end of file",
+        "loading configuration: failure",
+        "exiting (due to fatal error)",
+    ],
+    "openvpn": [
+        "=Options error: --ca fails with 'ca.crt': No such file or directory (errno=2)",
+        "Exiting due to fatal error",
+    ],
+    "dnsmasq": [
+        "=dnsmasq: failed to create listening socket for port 53: Address already in use",
+        "FAILED to start up",
+    ],
+    "php-fpm": [
+        "=ERROR: [pool www] cannot get uid for user 'shop'",
+        "ERROR: FPM initialization failed",
+    ],
+    "yarn": ["=the setting legacy_cart has been removed", "error Command failed with exit code 1."],
+    "go": ["=open /etc/shop.conf: no such file or directory", 'level=fatal msg="exit status 1"'],
+    "wrapper": ["=the licence ended on 2026-12-31", "shop exited with status 1", "Shutting down"],
+    "reason and exit": ["error: no plugin", "=Fatal: /etc/shop.conf is empty, exiting"],
+    "only the exit": ["INFO listening on port 8080", "=Fatal error, exiting"],
     "last words": ["reading shop.conf", "=the setting legacy_cart has been removed"],
     "earlier attempt": ["fatal: old reason", *END, "* Starting a.service...", "=listen: bad port"],
 }
@@ -163,3 +194,8 @@ def test_a_wrapped_sentence_is_quoted_to_its_end() -> None:
     second = "establish a secure connection to it. To learn more about this situation and"
     assert since_change([], [first, second]) == f"{first} establish a secure connection to it."
     assert since_change([], [first, "Closing the connection."]) == first
+
+
+def test_of_a_running_service_the_reason_is_quoted_and_not_the_end_of_its_worker() -> None:
+    lines = parsed(["error: the queue is locked", "Fatal error, exiting"])
+    assert latest_error(lines) == lines[0]
