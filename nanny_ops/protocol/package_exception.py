@@ -1,12 +1,15 @@
 """Exceptions that hold packages back."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from typing import Annotated, ClassVar
 
 from annotated_types import MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.image_name import short
+from nanny_ops.protocol.package_name import is_for_package_manager, stands_for
 from nanny_ops.protocol.patch_order import HoldScope
 
 #: Days of a proposed hold. It holds the package and not one version, so it must end before the next fix is long due.
@@ -91,6 +94,28 @@ class PackageException:
     search_id: str = ""
     #: The other held packages of the same source, which this suspect may need; lists leave it empty.
     siblings: list[str] = field(default_factory=list)
+
+    def is_namesake(self, name: str) -> bool:
+        """Return whether it spells an application or image in another way; a pattern is found only by itself."""
+        if {"*", "?"} & {*name, *self.package}:
+            return False
+        return stands_for(name, self.package) or stands_for(self.package, name)
+
+    def covers(self, name: str) -> bool:
+        """Return whether it applies to a package, by its name, its pattern or another spelling."""
+        if is_for_package_manager(name) and fnmatchcase(name, self.package):
+            return True
+        return self.package == name or stands_for(self.package, name) or self.is_namesake(name)
+
+    def still_held_by(self, active: Iterable["PackageException"]) -> list["PackageException"]:
+        """Return the holds that may keep its package or that of a sibling from one of its targets after its end."""
+        names = (self.package, *self.siblings)
+        return [other for other in active if self._may_share_target(other) and any(map(other.covers, names))]
+
+    def _may_share_target(self, other: "PackageException") -> bool:
+        if {self.scope, other.scope} <= {"guest", "host"}:
+            return (self.agent_id, self.guest_id) == (other.agent_id, other.guest_id)
+        return self.team_id == other.team_id
 
     @property
     def with_siblings(self) -> str:

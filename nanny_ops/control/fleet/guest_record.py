@@ -30,10 +30,10 @@ def recognise(tx: Tx, source: Source, reported: Reported, now: datetime) -> tupl
     for sighting in sightings:
         guest, target = found.guests[sighting.vmid], f"{sighting.kind}:{sighting.vmid}"
         if guest.has_arrived and guest.before is not None:
-            fleet_installed.make_check_due(tx, source.scope, target, now)
+            fleet_installed.make_obsolete(tx, source.scope, target, now)
         elif guest.decision.identity is Identity.SET_BACK:
             went_back_at = from_seconds(min(sighting.tasks.last_at, int(now.timestamp())))
-            fleet_installed.make_check_due(tx, source.scope, target, went_back_at)
+            fleet_installed.make_obsolete(tx, source.scope, target, went_back_at)
         elif guest.decision.identity is Identity.COPY:
             for original in record_store.with_ids(tx, source.team_id, guest.decision.others):
                 status = patch_status_store.find(tx, original.scope, original.target)

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import evidence_store, package_set_store, patch_status_store
-from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
+from nanny_ops.control.fleet.store.patch_status_store import SET_BACK, PatchStatus
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import PatchReport, System
@@ -22,6 +22,9 @@ KEY, NO_DIGEST = "installed", "none"
 CHECK_DUE = "check_due"
 #: The key there with the patches whose versions are held if they turn out to be missing.
 RECENT_PATCHES = "recent_patches"
+#: The key in the record of a list that was read before a rollback or restore in Proxmox VE.
+OBSOLETE = "is_obsolete"
+UNREAD = "No update check has run since its rollback or restore."
 #: The packages that are kept of each stale service.
 MAX_STALE_PACKAGES = 100
 T = TypeVar("T", InstalledReport, System)
@@ -63,12 +66,14 @@ class Installed:
 
 def of(kept: PatchStatus | None) -> Installed | None:
     """Return what a patch status says is installed."""
-    return _read(kept.scope, kept.target, kept.team_id, kept.body[KEY]) if kept and kept.body.get(KEY) else None
+    if kept is None or not (found := kept.body.get(KEY)) or found.get(OBSOLETE):
+        return None
+    return _read(kept.scope, kept.target, kept.team_id, found)
 
 
 def of_teams(tx: Tx, teams: Collection[str] | None) -> dict[tuple[str, str], Installed]:
     """Return what is installed in some teams or in all, by scope and target; guests that are gone may be among them."""
-    return {row[:2]: _read(*row) for row in package_set_store.references(tx, teams)}
+    return {row[:2]: _read(*row) for row in package_set_store.references(tx, teams) if not row[3].get(OBSOLETE)}
 
 
 def body(set_id: str, now: datetime, **more: Any) -> dict[str, Any]:
@@ -84,11 +89,23 @@ def forget(tx: Tx, scope: str, target: str) -> None:
         patch_status_store.put(tx, replace(kept, body={**body, KEY: None, CHECK_DUE: True}))
 
 
-def make_check_due(tx: Tx, scope: str, target: str, changed_at: datetime) -> None:
-    """Have a guest checked whose disk was replaced at some time, unless an order has looked at it since."""
+def make_obsolete(tx: Tx, scope: str, target: str, changed_at: datetime) -> None:
+    """Make a guest unknown until a check, which is due, unless an order has looked at it since its disk was replaced.
+
+    The reading is marked and not deleted: the rollback may be that of a running patch, which restores the read state.
+    """
     kept = patch_status_store.find(tx, scope, target)
-    if kept is not None and (kept.tried_at or EPOCH) <= changed_at:
-        patch_status_store.put(tx, replace(kept, body={**kept.body, CHECK_DUE: True}))
+    if kept is None or (kept.tried_at or EPOCH) > changed_at:
+        return
+    marks: dict[str, Any] = {KEY: {**kept.body[KEY], OBSOLETE: True}} if kept.body.get(KEY) else {}
+    if kept.looked_at is not None and not kept.is_inconclusive:
+        kept = replace(kept, trouble=UNREAD, trouble_outcome=SET_BACK)
+    patch_status_store.put(tx, replace(kept, body={**kept.body, **marks, CHECK_DUE: True}))
+
+
+def in_force(found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the record of a list that an order has shown to be current again."""
+    return {name: value for name, value in found.items() if name != OBSOLETE}
 
 
 def inherit_patches(tx: Tx, original: PatchStatus | None, scope: str, target: str) -> None:
@@ -118,7 +135,7 @@ def after_order(tx: Tx, kept: PatchStatus, report: PatchReport, order_id: str, n
         set_id = None
     if set_id is None:
         return None
-    since = before if set_id == before.get("set_id") else {"changed_at": stamp(now), "order_id": order_id}
+    since = in_force(before) if set_id == before.get("set_id") else {"changed_at": stamp(now), "order_id": order_id}
     stale = {plain(item.name): [plain(name) for name in item.packages[:MAX_STALE_PACKAGES]] for item in report.stale}
     return {
         **since,

@@ -177,13 +177,13 @@ class Assessment(NamedTuple):
 
     @property
     def pending(self) -> int | None:
-        """Return the number of pending updates; None if the target was never scanned."""
-        return self.waits.count if self.kept.looked_at is not None else None
+        """Return the number of pending updates; None if no scan has seen the present disk of the target."""
+        return self.waits.count if self.kept.is_read else None
 
     @property
     def security(self) -> int | None:
         """Return how many of them are known to be security fixes; None if none is known, but there may be some."""
-        if self.kept.looked_at is None:
+        if not self.kept.is_read:
             return None
         if self.waits.security:
             return self.waits.security
@@ -444,9 +444,9 @@ def _name_of(system: System | None) -> str:
 
 
 def _state(kept: PatchStatus, waits: Pending, instant: datetime) -> tuple[UpkeepState, str]:
-    if kept.looked_at is None:
+    if not kept.is_read:
         return "unknown", kept.trouble or NEVER
-    age = instant - kept.looked_at
+    age = instant - (kept.looked_at or instant)
     if age > STALE:
         return "unknown", f"Last checked {age.days} days ago. {kept.trouble}".strip()
     if waits.count:

@@ -22,8 +22,6 @@ from nanny_ops.protocol.verdict import TargetVerdict
 
 #: As in ``RemainingPackage.why``: held or pinned in the package manager, excluded in the order, or a hold of nanny-ops.
 CHOSEN = (*BY_PACKAGE_MANAGER, "excluded", "exception")
-#: A database limits the parameters of a query. Further packages count as held after their next check.
-MAX_NEWLY_HELD = 10_000
 
 
 def waiting_in(tx: Tx, order_id: str, holds: Collection[str]) -> set[str]:
@@ -44,7 +42,7 @@ def _candidates(
     """Return the pending packages that may be held by choice; of an excluded guest these are its security fixes."""
     rows = _packages(tx, team_id, PackageFilter(pending=True, left_because=(*CHOSEN, KEPT_BACK)), guest_ids)
     if patterns := {one.package for one in hold_store.active(tx, team_id, now)}:
-        names = matching(package_store.names(tx, team_id), patterns)[:MAX_NEWLY_HELD]
+        names = matching(package_store.names(tx, team_id), patterns)
         rows += _packages(tx, team_id, PackageFilter(pending=True, left_because=("",), names=names), guest_ids)
     if excluded:
         fixes = _packages(tx, team_id, PackageFilter(pending=True, security=True), excluded)

@@ -1,6 +1,6 @@
 """Packages of hosts and guests, stored from results, so that a search over the fleet is one query."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -80,39 +80,48 @@ def remember(
     # An inventory lists a half-installed version like any other, and that update is still pending.
     is_interrupted = report is not None and report.interrupted is not None
     if inventory and not undone and not is_interrupted:
-        _compare_with_inventory(tx, order, unmentioned, inventory, now)
+        current = [row for row in package_store.current_of(tx, order.agent_id, order.target) if row.name not in rows]
+        _compare_with_inventory(tx, order, [*unmentioned, *current], inventory, now)
 
 
-def remember_undone(tx: Tx, rollback: StoredOrder, changes: Sequence[PackageChange], now: datetime) -> None:
-    """Store the changes that a rollback or downgrade has undone as pending again, unless a newer version is."""
+def remember_undone(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now: datetime) -> None:
+    """Store the changes, oldest first, that a rollback or downgrade has undone as pending; a newer update stays."""
+    package_store.adopt(tx, order.agent_id, order.target)
+    pending = {row.name: row for row in package_store.pending_of(tx, order.agent_id, order.target)}
+    rows = {change.name: _row(order, change, now, installed=False, left_because="") for change in changes} | pending
+    restored = {change.name: change.old_version for change in reversed(changes)}
+    package_store.remember(tx, [replace(rows[name], installed=version) for name, version in restored.items()])
+
+
+def forget_since(tx: Tx, rollback: StoredOrder, downgraded: Collection[str]) -> None:
+    """Drop what a rollback may have changed: the up-to-date packages, and those ``downgraded`` since its snapshot."""
     package_store.adopt(tx, rollback.agent_id, rollback.target)
-    pending = {row.name for row in package_store.pending_of(tx, rollback.agent_id, rollback.target)}
-    newest = {change.name: change for change in changes if change.name not in pending}
-    package_store.remember(tx, [_row(rollback, one, now, installed=False, left_because="") for one in newest.values()])
+    current = package_store.current_of(tx, rollback.agent_id, rollback.target)
+    package_store.drop(tx, rollback.agent_id, rollback.target, {*downgraded, *(row.name for row in current)})
 
 
 def _compare_with_inventory(
     tx: Tx,
     order: StoredOrder,
-    pending: Sequence[package_store.Package],
+    rows: Sequence[package_store.Package],
     inventory: Sequence[InstalledPackage],
     now: datetime,
 ) -> None:
-    """Correct the pending updates of an earlier run that a failed patch, an admin or another program has installed."""
+    """Correct the rows of earlier runs whose package a failed patch, an admin or another program has changed."""
     versions: dict[str, set[str]] = {}
     for item in inventory:
         versions.setdefault(item.name, set()).add(item.version)
     removed, changed = [], []
-    for row in pending:
+    for row in rows:
         present = versions.get(ARCHITECTURE.sub("", row.name), set())
         if not present and row.installed:
             removed.append(row.name)
         elif row.candidate in present:
-            changed.append(_as_installed(row, row.candidate))
+            changed += [_as_installed(row, row.candidate)] if row.installed != row.candidate else []
         elif len(present) == 1 and row.installed not in present:
             (version,) = present
             bound = _version(row.candidate)
-            is_behind = bound is None or _is_below(version, bound)
+            is_behind = row.installed != row.candidate and (bound is None or _is_below(version, bound))
             changed.append(replace(row, installed=version) if is_behind else _as_installed(row, version))
     package_store.drop(tx, order.agent_id, order.target, removed)
     package_store.remember(tx, [replace(row, operation_id=order.id, seen_at=now) for row in changed])

@@ -1,8 +1,8 @@
 """Orders to roll a guest back to a snapshot that an order made, and what to tell a person beforehand."""
 
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from typing import NamedTuple
 
 import msgspec
 
@@ -34,6 +34,7 @@ from nanny_ops.control.patching import (
     backup_storage,
     forecast_rollback,
     guest_disks,
+    package,
     repair_wait,
     served_storages,
     snapshot_update,
@@ -45,6 +46,7 @@ from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol import data_loss, kept_state
 from nanny_ops.protocol.action import Action
+from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
@@ -83,6 +85,20 @@ class AutomaticRollback(RollbackRequest):
     """
 
     patch_id: str
+
+
+class _Undoing(NamedTuple):
+    """What a rollback undoes: the updates of these packages, and the downgrades of these updates."""
+
+    updates: list[str]
+    downgrades: list[RecentUpdate]
+
+    @property
+    def warnings(self) -> list[str]:
+        """Return a warning if it undoes a downgrade."""
+        sources = first_of([one.source for one in self.downgrades], NAMED)
+        warning = f"This undoes the downgrade of {sources}. A failure that the downgrade fixed can return."
+        return [warning] if self.downgrades else []
 
 
 class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
@@ -130,14 +146,15 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         scope, target = status_update.place(tx, order)
         row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
         if (kept := patch_status_store.find(tx, scope, target)) is not None:
-            body = {**kept.body, fleet_installed.KEY: None}
+            body = {**kept.body, fleet_installed.KEY: None, fleet_installed.CHECK_DUE: True}
             body.pop(pin_store.KEY, None)
             body |= status_update.STARTED_ANEW if order.outcome in DONE else {"services": []}
             if row is not None and _undoes_upgrade(tx, row):
                 body |= {"system": None, fleet_readiness.KEY: None}
-            patch_status_store.put(
-                tx, replace(kept, looked_at=None, tried_at=None, trouble=UNCHECKED, trouble_outcome=None, body=body)
-            )
+            unread = replace(kept, looked_at=None, tried_at=None, trouble=fleet_installed.UNREAD, trouble_outcome=None)
+            patch_status_store.put(tx, replace(unread, body=body))
+        undoing = _undoing(tx, row, now)
+        package.forget_since(tx, order, [name for name, _ in recent_updates.versions_of(*undoing.downgrades)])
         pinning.store(tx, TargetId(scope, target), pinning.Pins(from_output(result.output)))
         if row is not None:
             advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
@@ -173,7 +190,9 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
     row = snapshot.show(tx, person, snapshot_id, now)
     guest = proxmox_store.guest(tx, row.guest_id or "", person.teams)
     agent_id = selection_store.reporting(tx, [guest.team_id]).get((guest.scope, guest.node), "") if guest else ""
-    doubts = _warnings(tx, guest, row.name, now) if guest else []
+    stored = snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", row.name) if guest else None
+    undoing = _undoing(tx, stored, now)
+    doubts = _warnings(tx, guest, row.name, stored, undoing) if guest else []
     try:
         _require_usable(tx, row)
         if (agent := agent_store.get(tx, agent_id, person.teams)) is None:
@@ -198,7 +217,7 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
         vmid=row.vmid,
         node=row.node,
         agent_id=agent_id,
-        effects=_effects(tx, guest, row.name, now) if guest else [],
+        effects=_effects(guest, undoing.updates) if guest else [],
         warnings=doubts,
         refusal=refusal,
     )
@@ -294,10 +313,17 @@ def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> N
         policies.require_allowed(tx, agent, operation, vmid, now, mode="apply")
 
 
-def _effects(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
-    status = patch_status_store.find(tx, guest.scope, f"{guest.kind}:{guest.vmid}")
-    row = snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)
-    updates = undone_patch.installed_since(tx, status, row.made_at or row.created_at, now) if row else []
+def _undoing(tx: Tx, row: snapshot_store.Snapshot | None, now: datetime) -> _Undoing:
+    if row is None:
+        return _Undoing([], [])
+    status, since = patch_status_store.find(tx, row.scope, row.target), row.made_at or row.created_at
+    updates = undone_patch.installed_since(tx, status, since, now)
+    downgraded = [one.update for one in recent_updates.record_of(status).downgraded if one.at >= since]
+    # An update that came after the snapshot is not in it, whether or not it was downgraded since.
+    return _Undoing(updates, [one for one in downgraded if not any(map(one.has, updates))])
+
+
+def _effects(guest: Guest, updates: list[str]) -> list[str]:
     named = f": {first_of(updates, NAMED)}" if updates else ""
     stop = "HA shuts the guest down" if guest.body.get("ha_state") else "The guest is shut down"
     power = {
@@ -314,26 +340,16 @@ def _effects(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
     ]
 
 
-def _undone_downgrades(tx: Tx, guest: Guest, since: datetime, now: datetime) -> Iterator[str]:
-    """Yield a warning if a snapshot of some time has updates that were downgraded since."""
-    status = patch_status_store.find(tx, guest.scope, f"{guest.kind}:{guest.vmid}")
-    # An update that came after the snapshot is not in it, whether or not it was downgraded since.
-    later = undone_patch.installed_since(tx, status, since, now)
-    fixes = [one.update for one in recent_updates.record_of(status).downgraded if one.at >= since]
-    if faulty := [one.source for one in fixes if not any(map(one.has, later))]:
-        yield f"This undoes the downgrade of {first_of(faulty, NAMED)}, so its failure will return."
-
-
-def _warnings(tx: Tx, guest: Guest, name: str, now: datetime) -> list[str]:
+def _warnings(tx: Tx, guest: Guest, name: str, row: snapshot_store.Snapshot | None, undoing: _Undoing) -> list[str]:
     warnings = list(served_storages.rollback_warnings(tx, guest))
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
     if downgrade_offer.of(tx, TargetId(guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
         warnings.append(
             f"To downgrade only the faulty update without a rollback, run {Action.DOWNGRADE(named).quoted}."
         )
-    if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
+    if row and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
-    warnings += _undone_downgrades(tx, guest, row.made_at or row.created_at, now) if row else ()
+    warnings += undoing.warnings
     if row and (earlier := _of_earlier_try(tx, row)):
         warnings.append(
             "This undoes only part of a run: the updates of its earlier patches stay. 'nanny-ops snapshot "

@@ -15,7 +15,7 @@ from nanny_ops.control.fleet import left_alone, old_qemu
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import package_set_store, patch_status_store, proxmox_store
-from nanny_ops.control.fleet.store.patch_status_store import CAUTIONS, PINNED, PatchStatus, target_key
+from nanny_ops.control.fleet.store.patch_status_store import CAUTIONS, PINNED, SET_BACK, PatchStatus, target_key
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -66,11 +66,8 @@ def remember(
 ) -> None:
     """Store the result of a patch; ``is_complete`` says that all packages of the target were checked."""
     before = _before(tx, order)
-    succeeded = order.outcome in GOOD or order.outcome == Outcome.CANCELLED
-    problem = "" if succeeded else _problem(order)[:1000]
     left = package.describe_left(tx, order.agent_id, order.target, report, held)
     body = {**before.body, **_report_fields(report), "not_installed": left}
-    body.pop(CHECK_DUE, None)
     if report is not None and (report.cautions_of(NEXT_BOOT) or NEXT_BOOT in body):
         body[NEXT_BOOT] = "" if report.rolled_back else report.caution_text(NEXT_BOOT)[:1000]
     if report is not None and is_complete:
@@ -85,14 +82,7 @@ def remember(
     if report is not None and order.target == "host" and report.reboot_required is not None:
         body |= old_qemu.mark(tx, before, report.services, now)
         body[KERNEL_PINNED] = report.caution_text(KERNEL_PINNED)[:MAX_TEXT]
-    after = replace(
-        before, tried_at=now, trouble=problem, trouble_outcome=None if succeeded else order.outcome, body=body
-    )
-    if report is not None and (faults := report.caution_text(*SOURCE_FAULTS)):
-        code = after.trouble_outcome if after.is_inconclusive else report.source_fault()
-        after = replace(after, trouble=f"{faults[:1000]} {problem}".strip(), trouble_outcome=code)
-    if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
-        after = replace(after, trouble=before.trouble, trouble_outcome=before.trouble_outcome)
+    after = _with_trouble(replace(before, tried_at=now, body=body), order, report, is_complete=is_complete)
     if is_complete:
         after = replace(after, looked_at=now, operation_id=order.id, agent_id=order.agent_id)
     if report is not None and (plan := order.request_as(PatchSpec).images) is not None:
@@ -100,8 +90,24 @@ def remember(
     if report is not None:
         after = application_status.remember(after, report, now)
         after = links.remember(tx, after, report.connections, now)
+    if after.is_read or order.spec.mode == "dry-run":  # a patch of a few packages is no reading of the guest
+        after = replace(after, body={name: value for name, value in after.body.items() if name != CHECK_DUE})
     patch_status_store.put(tx, after)
     _emit_restart(tx, order, before, after, now)
+
+
+def _with_trouble(
+    before: PatchStatus, order: StoredOrder, report: PatchReport | None, *, is_complete: bool
+) -> PatchStatus:
+    """Return a status with the trouble of an order. Only a whole check ends an earlier doubt."""
+    succeeded = order.outcome in GOOD or order.outcome == Outcome.CANCELLED
+    problem = "" if succeeded else _problem(order)[:1000]
+    after = replace(before, trouble=problem, trouble_outcome=None if succeeded else order.outcome)
+    if report is not None and (faults := report.caution_text(*SOURCE_FAULTS)):
+        code = after.trouble_outcome if after.is_inconclusive else report.source_fault()
+        after = replace(after, trouble=f"{faults[:1000]} {problem}".strip(), trouble_outcome=code)
+    is_own_rollback = before.trouble_outcome == SET_BACK and report is not None and report.rolled_back
+    return before if before.is_inconclusive and not (is_complete or after.is_inconclusive or is_own_rollback) else after
 
 
 def _pinned(report: PatchReport | None, *, is_complete: bool) -> dict[str, list[str]]:
@@ -143,7 +149,7 @@ def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now
     before, report = _before(tx, order), metadata.report
     found = before.body.get(fleet_installed.KEY)
     if report is not None and report.rolled_back:
-        found = found and found | {"stale": {}, "restarted_at": stamp(now)}
+        found = found and fleet_installed.in_force(found) | {"stale": {}, "restarted_at": stamp(now)}
     elif report is not None and report.installed is not None:
         found = fleet_installed.after_order(tx, before, report, order.id, now)
     elif order.spec.mode == "apply" and (metadata.package_list or metadata.outcome in UNLISTED):
@@ -158,12 +164,12 @@ def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now
 def inventory_of(tx: Tx, order: StoredOrder, report: PatchReport | None) -> Sequence[InstalledPackage]:
     """Return the packages that an order has found installed at its end, after :func:`remember_installed`.
 
-    There are none if it has not reported them, or if the target has no pending update to compare with them.
+    There are none if it has not reported them, or if they are unchanged and the target has no pending update.
     """
     if report is None or report.installed is None or report.rolled_back:
         return ()
     found = fleet_installed.of(_before(tx, order))
-    if found is None or not package_store.pending_of(tx, order.agent_id, order.target):
+    if found is None or not (found.order_id == order.id or package_store.pending_of(tx, order.agent_id, order.target)):
         return ()
     stored = package_set_store.get(tx, found.set_id)
     return stored.packages if stored else ()

@@ -10,11 +10,12 @@ from nanny_ops.control.guests import naming
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import cve, status_update
 from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, pinning, skips, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports import results
@@ -34,6 +35,7 @@ from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollout import PlannedPackage, RolloutRequest
 from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text import phrases
+from nanny_ops.protocol.verdict import PASSED
 
 HEADING = "Held back"
 UNTIL_REPAIRED = "each run checks the health, and installs no updates until the fault is repaired"
@@ -106,6 +108,8 @@ class HeldItems:
     damaged: set[tuple[str, str]] = field(default_factory=set)
     #: The losses of earlier runs that no rollback has mended, and that still last; and open regressions.
     losses: dict[tuple[str, str], ReportItem] = field(default_factory=dict)
+    #: The targets on which a later patch has failed; its own report has the rest.
+    later: list[ReportItem] = field(default_factory=list)
 
     def beyond(self, key: tuple[str, str], told: set[str]) -> ReportItem | None:
         """Return what the item of a target adds to one that is about the packages ``told``."""
@@ -152,9 +156,11 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
         today = stories.get(target.place, story.SOUND)
         if request.by_hand and not (today.condition.has_fault or today.is_urgent or own.undone):
             continue  # its own line names what it has left
-        if request.policy.security_only:  # it would not install the others anyway
-            packages = [item for item in packages if item.security]
-        packages = [*packages, *_held_releases(tx, target, own)]
+        if _has_failed_later(tx, target, own):
+            path = f"/console/orders/{own.order_id}"
+            found.later.append(ReportItem(name=f"A later patch has failed on {target.name}; see its report", path=path))
+            continue
+        packages = [*_asked_for(tx, request, target, packages), *_held_releases(tx, target, own)]
         lasting = set(team.of(target.place).among((one.name, one.version) for one in packages))
         held = lasting | _left_once(tx, suspects, target.place, target.orders.patch)
         own_held = held.intersection(own.held)
@@ -178,6 +184,24 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
             spared.setdefault(reason, {})[target.place] = target.name
     found.spared = list(_spared(tx, suspects, spared, fixes))
     return found
+
+
+def _has_failed_later(tx: Tx, target: Target, own: FailureHistory) -> bool:
+    """Return whether a run has left a target healthy, and only a later patch has failed on it."""
+    verdict = rollout_verdict.of(target)
+    if not own.order_id or own.order_id in target.orders.ids() or verdict.level not in PASSED or verdict.breakage:
+        return False
+    patch = order_store.find(tx, target.orders.patch)
+    return patch is not None and own.broken_at > (patch.finished_at or own.broken_at)
+
+
+def _asked_for(tx: Tx, request: RolloutRequest, target: Target, packages: list[PlannedPackage]) -> list[PlannedPackage]:
+    """Return the pending packages that a run would install if they were not held."""
+    policy = request.policy
+    if policy.cves or policy.only:
+        names = policy.only or cve.closing(tx, policy.cves, target.place) or []
+        packages = [item for item in packages if first_match(item.name, names)]
+    return [item for item in packages if item.security or not policy.security_only]
 
 
 def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:

@@ -233,6 +233,7 @@ def _summary(parts: _Parts) -> list[ReportSection]:
         *report_summary.findings(parts.findings),
         *(replace(item, lines=[]) for item in parts.unknown),
         *parts.coverage,
+        *parts.held.later,
         *parts.outlook,
     ]
     sections = {
@@ -276,7 +277,7 @@ def _in_full(parts: _Parts) -> list[ReportSection]:
         "Findings": [_finding(found) for found in parts.findings],
         "Not known": parts.unknown,
         "Not covered": parts.coverage,
-        "What comes next": parts.outlook,
+        "What comes next": [*parts.held.later, *parts.outlook],
     }
     return [
         changed if heading == changed.heading else ReportSection(heading=heading, items=items)

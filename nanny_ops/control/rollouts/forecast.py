@@ -89,7 +89,8 @@ class Planner:
         self._enter(place.scope)
         known = self._upkeep.get(place) or patch_status_store.PatchStatus(*place, self._team_id)
         looked_at = known.looked_at or self._last_listed(place.key)
-        packages, held = self._without_suspects(place, self._packages(machine)) if looked_at else (None, [])
+        is_known = looked_at is not None and not self._lacks_offer(machine)
+        packages, held = self._without_suspects(place, self._packages(machine)) if is_known else (None, [])
         reboot = self._reboot(machine, packages, required=known.body.get("reboot_required"))
         has_history = place in self._estimates.patches
         patching = max(self._estimates.patch(place), policy.bake_seconds + estimate.MIN_SECONDS)
@@ -275,6 +276,13 @@ class Planner:
         return list(
             updater_limit.forecast(plan, known, excluded, policy.accept_outside_data, has_snapshot=has_snapshot)
         )
+
+    def _lacks_offer(self, machine: Candidate) -> bool:
+        """Return whether a target needs a fix for the CVEs that its last check was not offered yet."""
+        cves = self._terms.policy.cves
+        closing = set(cve.closing(self._tx, cves, machine.place) or ()) if cves else set()
+        offered = (bare_name(package.name) for package in self._pending.get(machine.place.key, ()))
+        return bool(closing) and closing.isdisjoint(offered)
 
     def _packages(self, machine: Candidate) -> list[PlannedPackage]:
         policy, excluded = self._terms.policy, self._excluded(machine)

@@ -2,6 +2,7 @@
 
 Within the window it may restart the services of a lost function; outside it only reads. A guest that it finds broken
 goes back to the step ``probe``, and is repaired like one that has failed after its reboot.
+A target that another task has patched since is left to the checks of that task, whose failure is not this run's.
 A target keeps its state during the check; ``waiting_since`` is set until the result is part of its verdict.
 """
 
@@ -17,7 +18,9 @@ from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import limits, retry, target_end, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -27,6 +30,7 @@ from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.text.clock import EPOCH
@@ -198,14 +202,27 @@ def _candidates(run: Run, checked_before: datetime) -> Iterator[tuple[Target, Ca
     orders = order_store.get_many(run.tx, [key for target in targets for key in target.orders.ids()])
     ends = {key: order.finished_at or run.now for key, order in orders.items()}
     fleet = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
+    taken_over = _patched_by_others(run) if targets else {}
     for target in targets:
-        if ends.get(target.orders.patch, EPOCH) < run.now - verification.SAME_NIGHT:
+        patched_at = ends.get(target.orders.patch, EPOCH)
+        if patched_at < run.now - verification.SAME_NIGHT or patched_at < taken_over.get(target.place, EPOCH):
             continue
         if any(ends.get(key, EPOCH) > checked_before for key in target.orders.ids()):
             continue
         machine = fleet.find(target.place)
         if machine and _can_check(run, fleet, target, machine):
             yield target, machine
+
+
+def _patched_by_others(run: Run) -> dict[TargetId, datetime]:
+    """Return until when other tasks have changed each target during a rollout."""
+    found: dict[TargetId, datetime] = {}
+    for patch in patch_store.begun_beside(run.tx, run.order):
+        is_idle = patch.outcome == Outcome.NOTHING_TO_DO or step_end.was_prevented(patch_verdict.end_of(run.tx, patch))
+        if patch.status in OPEN or not is_idle:
+            place = status_update.place(run.tx, patch)
+            found[place] = max(patch.finished_at or run.now, found.get(place, EPOCH))
+    return found
 
 
 def _can_check(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:

@@ -156,10 +156,10 @@ def holding(tx: Tx, teams: Collection[str], names: Collection[str], now: datetim
     return dict(found)
 
 
-def others_on(tx: Tx, ended: PackageException, now: datetime) -> list[PackageException]:
-    """Return the holds of users that still match the package of an ended hold."""
-    rows = hold_store.active(tx, ended.team_id, now)
-    return [of_user(tx, row, now) for row in rows if first_match(ended.package, [row.package])]
+def in_force(tx: Tx, team_id: str, now: datetime) -> list[PackageException]:
+    """Return all holds of a team, of either kind."""
+    of_users = (of_user(tx, row, now) for row in hold_store.active(tx, team_id, now))
+    return [*map(_of_suspect, held_suspects.of_teams(tx, [team_id])), *of_users]
 
 
 def of_target(tx: Tx, team_id: str, key: str, rows: Sequence[HeldPackage], now: datetime) -> list[PackageException]:

@@ -383,7 +383,8 @@ class Apt:
         return not self.partly and (rule == ["always"] or (rule == ["if-required"] and is_required))
 
     def _report_inventory(self) -> None:
-        rows = [f"{name} {published(name, version)} amd64 - - - " for name, version in self.guest.packages.items()]
+        origin, packages = self.guest.origin, self.guest.packages
+        rows = [f"{name} {published(name, version)} amd64 - - - {origin}" for name, version in packages.items()]
         digest = hashlib.sha256(repr(rows).encode()).hexdigest()
         if [digest] != self._list("inventory"):
             self._note("installed", rows=rows)

@@ -210,6 +210,8 @@ class Inside:
     stops: list[float] = field(default_factory=list)
     hindrance: Hindrance | None = None
     first_download_at: float | None = None
+    #: Who has built its packages; advisories cover only those of the distribution.
+    origin: str = ""
 
     def __post_init__(self) -> None:
         of_machine = [KERNEL, GUEST_AGENT] if self.entry.kind == "qemu" else []

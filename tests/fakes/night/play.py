@@ -4,12 +4,12 @@ import asyncio
 import logging
 import tempfile
 import uuid
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, TypeVar
 from unittest import mock
 
 import structlog
@@ -40,6 +40,7 @@ NIGHT = EVENING + NIGHT_SECONDS + 1800
 #: Seconds without a job, a fault or a mail after which nothing is expected any more, once the report has come.
 QUIET = 120
 _MEMORY = Path("/dev/shm")
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -73,19 +74,26 @@ class Played:
 
 def play(scenario: Scenario, *, next_night: bool = True) -> Played:
     """Play a scenario; the same one always has the same story."""
+    return staged(scenario, lambda night: night.play(next_night=next_night))
 
-    async def story() -> Played:
-        night = _Night(scenario, Path(home))
+
+def staged(scenario: Scenario, plot: Callable[["Night"], Awaitable[T]]) -> T:
+    """Run a plot on the cluster of a scenario, in virtual time."""
+
+    async def story() -> T:
+        night = Night(scenario, Path(home))
         no_packages = mock.patch.object(node_limits, "DPKG_STATUS", Path(home, "status"))  # not those of this machine
         with stand_ins.replaced(night.answers()), _errors_noted(night.stage), no_packages:
-            return await night.play(next_night=next_night)
+            for name in scenario.nodes:
+                night.nodes[name] = Node(name, night.home / name, night.cluster, night.plane)
+            return await plot(night)
 
     with tempfile.TemporaryDirectory(prefix="nanny-night-", dir=_MEMORY if _MEMORY.is_dir() else None) as home:
-        played: Played = virtual_time.play(story)
-    return played
+        outcome: T = virtual_time.play(story)
+    return outcome
 
 
-class _Night:
+class Night:
     """The parts of a play."""
 
     def __init__(self, scenario: Scenario, home: Path) -> None:
@@ -106,8 +114,6 @@ class _Night:
         self._read = 0
 
     async def play(self, *, next_night: bool) -> Played:
-        for name in self.scenario.nodes:
-            self.nodes[name] = Node(name, self.home / name, self.cluster, self.plane)
         if self.scenario.days:
             await self._series()
         else:
@@ -156,7 +162,7 @@ class _Night:
 
     async def _one_day(self, day: Day) -> None:
         try:
-            await self._begin()
+            await self.begin()
             await asyncio.wait([self.stage.begin(self.admin.spend_day(day.acts))])  # its exception counts as a crash
         finally:
             await self.stage.clear()
@@ -166,7 +172,7 @@ class _Night:
         self.nights += 1
         before = judge.evening(self.cluster, mails)
         try:
-            await self._begin()
+            await self.begin()
             if is_checked:
                 guests = [guest for guest in self.cluster.guests.values() if guest.hindrance is not Hindrance.STOPPED]
                 self.plane.check_for_updates([guest.entry for guest in guests])
@@ -185,7 +191,8 @@ class _Night:
             guest.news = ""
             guest.forbidden.clear()
 
-    async def _begin(self) -> None:
+    async def begin(self) -> None:
+        """Start the cluster, the control plane and the agents; the first call also adds the schedule."""
         self.cluster.begin()
         self.stage.begin(self.writers.write())
         self.plane.start()

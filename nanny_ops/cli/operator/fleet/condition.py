@@ -46,7 +46,8 @@ def fields(row: Mapping[str, Any]) -> dict[str, str]:
     since = f" since {written(condition.since)}" if condition.since else ""
     if not is_piped():
         return {"health status": story.heading(condition) + since, "details": "\n".join(record_text.labelled(record))}
-    words = _PIPED_WORDS.get(condition.state, condition.words) if condition.needs_attention else condition.state
+    is_sound = not (condition.needs_attention or condition.has_failure)
+    words = condition.state if is_sound else _PIPED_WORDS.get(condition.state, condition.words)
     facts = record.replacing(action=None)
     label = "failure" if facts.replacing(note=None).fields else "notes"
     return {"condition": words + since, label: "\n".join(record_text.labelled(facts)), "next step": story.next_step}

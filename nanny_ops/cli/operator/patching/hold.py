@@ -6,7 +6,6 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import timedelta
-from fnmatch import fnmatchcase
 from operator import attrgetter
 from typing import Annotated, Any
 
@@ -34,7 +33,6 @@ from nanny_ops.cli.terminal.table import (
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, Forbidden, NotFound, SettingsError
 from nanny_ops.protocol.package_exception import PackageException
-from nanny_ops.protocol.package_name import is_for_package_manager, stands_for
 from nanny_ops.protocol.text.clock import now, stamp
 
 #: Holds that agree in these differ only in their reason or their end.
@@ -64,7 +62,7 @@ def _hold_ids(client: Client, typed: str, where: str) -> list[str]:
     if short_id.FULL_ID.fullmatch(typed):
         return [typed]
     active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
-    named = [hold for hold in active if typed in (hold.package, hold.label) or _is_namesake(hold, typed)]
+    named = [hold for hold in active if typed in (hold.package, hold.label) or hold.is_namesake(typed)]
     if not named:
         return [_unnamed(typed, active)]
     there = _held_for(client, named, where) if where else named
@@ -77,20 +75,6 @@ def _hold_ids(client: Client, typed: str, where: str) -> list[str]:
     return [hold.id for hold in chosen]
 
 
-def _is_namesake(hold: PackageException, name: str) -> bool:
-    """Return whether a hold spells an application or image in another way; a pattern is found only by itself."""
-    if {"*", "?"} & {*name, *hold.package}:
-        return False
-    return stands_for(name, hold.package) or stands_for(hold.package, name)
-
-
-def _covers(hold: PackageException, name: str) -> bool:
-    """Return whether a hold applies to a package, by its name, its pattern or another spelling."""
-    if is_for_package_manager(name) and fnmatchcase(name, hold.package):
-        return True
-    return hold.package == name or stands_for(hold.package, name) or _is_namesake(hold, name)
-
-
 def _outlasting(client: Client, new: PackageException) -> list[PackageException]:
     """Return the holds of users, for the same place or the whole team, that keep a package after a new hold's end."""
     if not new.expires_at:
@@ -100,7 +84,7 @@ def _outlasting(client: Client, new: PackageException) -> list[PackageException]
     except Forbidden:  # a token may add holds without the right to read them
         return []
     longer = [hold for hold in active if not hold.expires_at or hold.expires_at > new.expires_at]
-    covering = [hold for hold in longer if hold.team_id == new.team_id and _covers(hold, new.package)]
+    covering = [hold for hold in longer if hold.team_id == new.team_id and hold.covers(new.package)]
     return [hold for hold in covering if hold.scope == "fleet" or PLACE(hold) == PLACE(new)]
 
 
@@ -301,7 +285,7 @@ def _print_release(
 ) -> None:
     """Print that the holds of one name have ended, and which others still keep the package or its source."""
     *twins, ended = holds
-    others = [hold for hold in active if any(_covers(hold, name) for name in (ended.package, *ended.siblings))]
+    others = ended.still_held_by(active)
     if ended.version:
         following = "" if others else f" The next patch may install it on {ended.applies_to}."
         typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))

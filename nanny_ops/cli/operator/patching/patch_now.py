@@ -123,7 +123,7 @@ def now(
         named = [find_target(client, name, host=host, ctx=ctx) for name in names]
         targets = list({target.label: target for target in named}.values())
         guest_as_package.check(client, request["policy"].get("exclude", ()), is_selection=not names, is_quiet=quiet)
-        request |= _named(targets, request, is_watched=is_watched) if targets else {"name": _title(request["select"])}
+        request |= _named(targets, request, is_watched=is_watched) if targets else {"name": _title(request)}
         request |= {"careful": True} | ({"by_hand": True} if is_watched else {})
         request["policy"] |= {"ignore_exclusion": True} if ignore_exclusion else {}
         request["policy"] |= emergency_option.field(emergency)
@@ -171,15 +171,14 @@ def _check_manner(manner: _Manner, request: dict[str, Any], *, asks: bool, is_wa
         )
 
 
-def _title(select: dict[str, Any]) -> str:
-    """Return the name of a run of a selection, such as ``tag web, db``."""
-    if not select:
-        return "all guests"
+def _title(request: dict[str, Any]) -> str:
+    """Return the name of a run of a selection, such as ``tag web, db`` or ``CVE-2024-3094 on all guests``."""
     parts = []
-    for field, value in select.items():
+    for field, value in request["select"].items():
         noun = {"os": "os", "updates": "updates", "names": "guest", "vmids": "guest", "ranges": "guest"}.get(field)
         parts.append(f"{noun or field[:-1]} {value if isinstance(value, str) else ', '.join(map(str, value))}")
-    return "; ".join(parts)[:128]
+    cves = ", ".join(request["policy"].get("cves", ())).upper()
+    return " on ".join(filter(None, (cves, "; ".join(parts) or "all guests")))[:128]
 
 
 def _named(targets: list[Target], request: dict[str, Any], *, is_watched: bool) -> dict[str, Any]:

@@ -19,10 +19,12 @@ from nanny_ops.protocol.views.updater import ApplicationStatus
 
 #: Maximum targets that a query names; beyond that whole clusters are read.
 MAX_KEYS_PER_QUERY = 1_000
+#: The trouble of a guest that was rolled back or restored in Proxmox VE after its last check.
+SET_BACK = "set_back"
 #: Outcomes of a run that may have seen updates and did not report them all, and the trouble of one that could not.
 INCONCLUSIVE = (
     "partial", "quarantined", "script_failed", "timed_out", "bad_output", "disk_full", "rollback_failed",
-    *SOURCE_FAULTS,
+    SET_BACK, *SOURCE_FAULTS,
 )  # fmt: skip
 #: Keys of a body: the script's warnings that still hold, and the packages of ``UpkeepRow.pinned``.
 CAUTIONS, PINNED = "cautions", "pinned"
@@ -51,7 +53,7 @@ class PatchStatus:
     trouble: str = ""
     #: The last report; keys of PatchReport.
     body: dict[str, Any] = field(default_factory=dict)
-    #: The outcome of the order that ``trouble`` is about, if it is about one; or one of ``SOURCE_FAULTS``.
+    #: The outcome of the order that ``trouble`` is about; or ``SET_BACK``, or one of ``SOURCE_FAULTS``.
     trouble_outcome: str | None = None
     #: The fields of ``ImageCounts``; None for a target without containers.
     images: dict[str, int] | None = None
@@ -67,6 +69,11 @@ class PatchStatus:
     def cautions(self) -> list[Caution]:
         """Return what its last check or patch has warned of, as far as that still holds."""
         return [Caution(**stored) for stored in self.body.get(CAUTIONS, ())]
+
+    @property
+    def is_read(self) -> bool:
+        """Return whether all its packages were checked, and no rollback or restore has followed."""
+        return self.looked_at is not None and self.trouble_outcome != SET_BACK
 
     @property
     def is_inconclusive(self) -> bool:

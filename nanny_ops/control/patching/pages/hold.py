@@ -86,7 +86,7 @@ async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
         lambda tx: hold_list.release(tx, visit.person, exception_id, now, with_siblings=True)
     )
     shown = ended if isinstance(ended, PackageException) else await hold_api.after_change(control, ended, now)
-    rest = await control.database.read(lambda tx: hold_list.others_on(tx, shown, now))
+    rest = shown.still_held_by(await control.database.read(lambda tx: hold_list.in_force(tx, shown.team_id, now)))
     if rest:
         holders = join_names(f"the hold of {one.label} for {one.applies_to}" for one in rest)
         return visit.back(f"This hold has ended, but {shown.package} is still held by {holders}.")

@@ -47,6 +47,12 @@ def pending_of(tx: Tx, agent_id: str, target: str) -> list[Package]:
     return [Package(**row._mapping) for row in tx.connection.execute(query.order_by(packages.c.name))]
 
 
+def current_of(tx: Tx, agent_id: str, target: str) -> list[Package]:
+    """Return the packages that an agent has stored as up to date on a target."""
+    query = select(packages).filter_by(agent_id=agent_id, target=target, installed=packages.c.candidate)
+    return [Package(**row._mapping) for row in tx.connection.execute(query)]
+
+
 def pending_named(
     tx: Tx, team_id: str, wanted: Collection[str], targets: Collection[str] | None = None
 ) -> dict[TargetId, list[Package]]:
@@ -165,7 +171,7 @@ class PackageFilter:
     left_because: Collection[str] | None = None
     #: Any of these targets, in whichever cluster.
     targets: Collection[str] | None = None
-    #: Any of these packages.
+    #: Any of these packages; the rows of many are sorted only within each 500 names.
     names: Collection[str] | None = None
 
 
@@ -179,7 +185,7 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
     for column in ("name", "target", "agent_id", "security"):
         if (value := getattr(wanted, column)) is not None:
             chosen &= packages.c[column] == value
-    for column, values in (("left_because", wanted.left_because), ("target", wanted.targets), ("name", wanted.names)):
+    for column, values in (("left_because", wanted.left_because), ("target", wanted.targets)):
         if values is not None:
             chosen &= packages.c[column].in_(values)
     if wanted.pending is not None:
@@ -194,8 +200,11 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
         guests.c.name.label("guest_name"),
         guests.c.vmid,
     )
-    rows = tx.connection.execute(query.where(chosen).order_by(agents.c.hostname, packages.c.target, agents.c.id))
-    return list(map(PackageOnTarget._make, rows.all()))
+    query = query.where(chosen).order_by(agents.c.hostname, packages.c.target, agents.c.id)
+    parts = [query]
+    if wanted.names is not None:
+        parts = [query.where(packages.c.name.in_(some)) for some in _chunks(sorted(wanted.names))]
+    return [PackageOnTarget._make(row) for part in parts for row in tx.connection.execute(part).all()]
 
 
 def targets_of(tx: Tx, guest_ids: Collection[str]) -> set[str]:

@@ -72,6 +72,15 @@ def baseline_of(tx: Tx, order_id: str) -> str:
     return tx.connection.execute(query).scalar() or ""
 
 
+def begun_beside(tx: Tx, parent: StoredOrder) -> list[StoredOrder]:
+    """Return the other patches of a parent's team that were placed after it and have begun, without dry runs."""
+    applied = (
+        (operations.c.team_id == parent.team_id) & IS_APPLIED_PATCH & (operations.c.created_at >= parent.created_at)
+    )
+    others = operations.c.parent_id.is_distinct_from(parent.id) & operations.c.started_at.is_not(None)
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(select(operations).where(applied, others))]
+
+
 def has_patched_guest(tx: Tx, teams: Collection[str]) -> bool:
     """Return whether a patch of a guest, other than a dry run, has succeeded in these teams."""
     done = (operations.c.status == Status.COMPLETED) & operations.c.vmid.is_not(None)

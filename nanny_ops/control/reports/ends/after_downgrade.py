@@ -4,12 +4,16 @@ from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import condition, downgrade_repair, failure_history, held_versions, story
+from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.reports.ends.after_tries import End
 from nanny_ops.control.reports.target_item import item_of, number_of_updates, verdict_of
+from nanny_ops.control.rollouts import repair_result
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import result_record
-from nanny_ops.protocol.downgrade import ReplacedPackage
 from nanny_ops.protocol.report import ReportTarget
 from nanny_ops.protocol.verdict import PASSED
 
@@ -32,7 +36,7 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     told = story.of_verdict(patch.id, verdict).as_record()
     record = result_record.merged(told, downgrade_repair.record(tx, patch, verdict)).adding(
         status=today.words if today.has_fault else "healthy",
-        installed=_installed(target, all_downgraded, packages),
+        installed=_installed(tx, patch, has_downgraded=bool(packages)),
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         action=held_versions.for_urgent_fix(held) if fixes and held else None,
     )
@@ -50,10 +54,10 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     )
 
 
-def _installed(target: ReportTarget, downgraded: list[ReplacedPackage], left: list[ReplacedPackage]) -> str:
-    """Return the number of updates that the guest has now, with those that the bisection has installed again."""
-    is_fix = {text.partition(" ")[0]: text in target.security for text in (*target.security, *target.others)}
-    is_fix |= {one.name: bool(one.security) for one in downgraded}
-    names = is_fix.keys() - {one.name for one in left}
-    noun = "other update" if left else "update"
-    return number_of_updates(len(names), noun, sum(is_fix[name] for name in names)) if names else ""
+def _installed(tx: Tx, patch: StoredOrder, *, has_downgraded: bool) -> str:
+    """Return the number of updates that the guest has kept, with those that the bisection has installed again."""
+    target = rollout_store.target_of_order(tx, patch.parent_id or "", patch.target, patch.id)
+    changes = repair_result.changes(tx, target.orders if target else TargetOrders(patch=patch.id))
+    kept = [one for one in changes if one.action not in GONE]
+    noun = "other update" if has_downgraded else "update"
+    return number_of_updates(len(kept), noun, sum(bool(one.security) for one in kept)) if kept else ""

@@ -19,6 +19,7 @@ from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Delivery, Refresher
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching import update_supply
+from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import ValidationFailed
 from tests.fakes import advisory_feeds as feeds
@@ -56,6 +57,14 @@ def site(sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -
 
 def applied(site: Site) -> dict[str, dict[str, Any]]:
     return {job.machine.name: job.order.request for job in site.sim.jobs if job.kind == "apply"}
+
+
+def test_the_updates_of_an_exposed_guest_are_unknown_if_its_last_check_was_not_offered_the_fix(site: Site) -> None:
+    db = site.sim.machines["db"]
+    site.sim.database.write_now(lambda tx: package_store.drop(tx, db.node, f"lxc:{db.vmid}", ["tls"]))
+    plan = site.plan(policy={"mode": "apply", "cves": [HOLE]})
+    found = {target.name: target.packages for ring in plan.rings for target in ring.targets}
+    assert (found["db"], [package.name for package in found["mail"]]) == (None, ["tls"])
 
 
 @pytest.mark.safeguard

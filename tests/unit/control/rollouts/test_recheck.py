@@ -72,6 +72,16 @@ def test_only_changed_targets_are_rechecked(sim: SimulatedFleet) -> None:
     assert (sim.get(key).outcome, sorted(sim.begun("dry-run"))) == ("ok", sorted(set(GUESTS) - {"wiki"}))
 
 
+def test_a_guest_that_another_run_has_broken_since_is_no_failure_of_this_run(sim: SimulatedFleet) -> None:
+    key = sim.start(**TERMS)
+    sim.run(600)
+    sim.machines["db"].probed = BROKEN
+    sim.start(select={"names": ["db"]}, policy=WATCHED)
+    sim.run()
+    assert (sim.get(key).outcome, sim.get(key).verdict_counts) == ("ok", {"success": len(GUESTS)})
+    assert with_fact(sim, key, "not_rechecked") == {"db"}
+
+
 def test_a_night_without_changes_does_not_wait(sim: SimulatedFleet) -> None:
     sim.machines["wiki"].packages, sim.machines["wiki"].outcome = {}, "nothing_to_do"
     key = sim.start(select={"names": ["wiki"]}, **TERMS)

@@ -97,7 +97,7 @@ def test_a_night_sees_a_repair_without_the_earlier_state_and_before_the_turn_of_
 def test_a_single_order_right_after_a_restore_leaves_the_suspect(fleet: PackagedFleet) -> None:
     patch_wiki(fleet)
     fleet.guests["wiki"].has["libssl"] = 1
-    fleet.database.write_now(lambda tx: fleet_installed.make_check_due(tx, "c", "lxc:100", fleet.now))
+    fleet.database.write_now(lambda tx: fleet_installed.make_obsolete(tx, "c", "lxc:100", fleet.now))
     fleet.order("wiki")
     assert fleet.pending()["wiki"] == ["libssl"]
 
