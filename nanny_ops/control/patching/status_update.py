@@ -68,6 +68,8 @@ def remember(
     before = _before(tx, order)
     left = package.describe_left(tx, order.agent_id, order.target, report, held)
     body = {**before.body, **_report_fields(report), "not_installed": left}
+    if is_complete or before.is_read or order.spec.mode == "dry-run":  # a patch of a few packages is no reading
+        body.pop(CHECK_DUE, None)
     if report is not None and (report.cautions_of(NEXT_BOOT) or NEXT_BOOT in body):
         body[NEXT_BOOT] = "" if report.rolled_back else report.caution_text(NEXT_BOOT)[:1000]
     if report is not None and is_complete:
@@ -90,8 +92,6 @@ def remember(
     if report is not None:
         after = application_status.remember(after, report, now)
         after = links.remember(tx, after, report.connections, now)
-    if after.is_read or order.spec.mode == "dry-run":  # a patch of a few packages is no reading of the guest
-        after = replace(after, body={name: value for name, value in after.body.items() if name != CHECK_DUE})
     patch_status_store.put(tx, after)
     _emit_restart(tx, order, before, after, now)
 

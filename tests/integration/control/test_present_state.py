@@ -43,7 +43,7 @@ async def patch_without_reboot(site: AttendedGuest, _choice: int) -> None:
 
 async def roll_back(site: AttendedGuest, choice: int) -> None:
     if names := list(reversed(site.guest.restore_points)):
-        await site.call("POST", "orders/rollback", site.target | {"snapshot": names[choice % len(names)]})
+        await site.call("POST", "orders", site.target | {"kind": "rollback", "snapshot": names[choice % len(names)]})
 
 
 async def roll_back_in_proxmox(site: AttendedGuest, _choice: int) -> None:
