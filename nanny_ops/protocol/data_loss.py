@@ -15,10 +15,8 @@ from nanny_ops.protocol.text.duration import in_words
 UNTIMED = "changes made since the snapshot were discarded"
 #: A failed rollback may have ended before or after it restored the disks.
 UNCERTAIN = f"unknown: if the rollback restored the disks, {UNTIMED}"
-#: The words of the action for a guest on which nanny-ops saw incoming data.
-RECEIVED = "received data in the discarded period"
-#: The action for any other guest, since nanny-ops cannot see every kind of incoming data.
-_CHECK = "check whether the guest received data during that time"
+#: The action for every guest, since nanny-ops cannot see every kind of incoming data.
+CHECK = "check whether the guest received data during that time"
 _RECOVER = "copy any missing data from the kept state"
 _METHODS = {"snapshot": "snapshot", "stream": "ZFS stream", "backup": "backup"}
 
@@ -55,9 +53,7 @@ def with_action(record: ResultRecord) -> ResultRecord:
     """Return a record whose first actions are those for its data loss, if it has any."""
     if not record.values("data_loss"):
         return record
-    actions = record.advice()
-    check = next((one for one in actions if RECEIVED in str(one)), _CHECK)
-    return record.replacing(action=[check, _RECOVER if record.values("kept_state") else None, *actions])
+    return record.replacing(action=[CHECK, _RECOVER if record.values("kept_state") else None, *record.advice()])
 
 
 def part_of(record: ResultRecord) -> ResultRecord:

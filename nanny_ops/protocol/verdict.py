@@ -571,6 +571,15 @@ def _as_reported(value: str) -> str:
 
 
 @dataclass(frozen=True, kw_only=True)
+class LostFunction:
+    """Something that a target no longer serves; the fields are those of its ``ServiceChange``."""
+
+    kind: str
+    name: str
+    how: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Breakage:
     """What a patch broke, the decisive ``line`` that its ``subject`` logged, and the likeliest package."""
 
@@ -585,6 +594,8 @@ class Breakage:
     alike: list[str] = field(default_factory=list)
     #: The pending changes that its reboot has applied; with any, no package is suspected.
     changes: list[str] = field(default_factory=list)
+    #: The first few services, ports and pages that were lost, for programs; ``what`` describes all of them.
+    lost: list[LostFunction] = field(default_factory=list)
 
     @property
     def symptom(self) -> str:

@@ -93,7 +93,10 @@ def unverified(machine: Machine, progress: Progress, check: StoredOrder, unread_
     elif check.outcome in (*GOOD, Outcome.PARTIAL):
         symptom = _symptom(machine, progress.symptoms[0])
         why, first = _UNVERIFIED.get(symptom.signal, _NOT_SEEN) if symptom else _NOT_SEEN
-        why, action = why.format(symptom and symptom.subject), Advice.of(f"{first}, and then ", action)
+        why, action = (
+            why.format(symptom and (symptom.example or symptom.subject)),
+            Advice.of(f"{first}, and then ", action),
+        )
     else:
         why = f"the test after the downgrade did not finish. {check.reason}".strip()
     return result_record.of(

@@ -34,10 +34,10 @@ from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.remedies import Reason, Remedies, Remedy
 from nanny_ops.protocol.repair import DowngradedUpdate, Repair
 from nanny_ops.protocol.text.clock import age_seconds, parse_reported, stamp_optional
-from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason
+from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, LostFunction, TargetVerdict, VerdictReason
 
 #: Characters of a detail, and names of a reason, that a verdict keeps; the order has the rest.
-MAX_DETAIL, MAX_NAMES = 1000, 50
+MAX_DETAIL, MAX_NAMES, MAX_LOSSES = 1000, 50, 10
 #: Reasons for which a package is left as somebody has asked, or only for a while.
 _LEFT_AS_ASKED = frozenset(
     {"held", "pinned", "excluded", "exception", "phased", "too_new", "not_selected", "not_security", "downgraded"}
@@ -570,7 +570,9 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     if not (what := _failed_start(facts) or what):
         return None
     evidence = next((item for report in reports for item in report.evidence if item.line), None)
-    found = Breakage(what=what[:MAX_DETAIL])
+    losses = next(filter(None, map(_losses, reports)), [])[:MAX_LOSSES]
+    lost = [LostFunction(kind=one.kind, name=one.name, how=one.how) for one in losses]
+    found = Breakage(what=what[:MAX_DETAIL], lost=lost)
     if evidence is not None:
         found = replace(found, subject=evidence.subject, line=evidence.line)
     if changes := patch.report.suspected_changes:

@@ -23,7 +23,6 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol import held_text, record_text, result_record
-from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import health, incomplete
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -57,9 +56,10 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
     snapshot = way_back.of_patch(tx, patch, verdict).snapshot
     is_upgrade = patch_upgrade.is_upgrade(patch)
     remedies = rest.actions(patch.target, patch.id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=named)
+    record = result_record.merged(known, told.as_record()).adding(action=remedies)
     if verdict.is_restored or (verdict.search and verdict.search.rollbacks):
-        remedies.append(Advice.of(tries_story.intake_advice(named, [_report_of(tx, patch)])))
-    return told.with_record(result_record.merged(known, told.as_record()).adding(action=remedies))
+        record = result_record.merged(record, tries_story.intake([_report_of(tx, patch)]))
+    return told.with_record(record)
 
 
 def of_any(tx: Tx, order: StoredOrder | None, verdict: TargetVerdict, target: str) -> Story:
@@ -80,8 +80,7 @@ def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         return []
     lines = ["a later patch followed, so this task need not be repeated"]
     # No later patch brings discarded data back.
-    if check := tries_story.intake_advice(next_steps.in_command(tx, patch), [_report_of(tx, patch)]):
-        lines.append(check)
+    lines += tries_story.intake([_report_of(tx, patch)]).values("note")
     tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
     if held := sorted(tried.intersection(own.suspects)):
         lines.append(f"still held: {held_text.describe(held)}")

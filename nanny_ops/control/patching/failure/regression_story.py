@@ -109,8 +109,13 @@ def _updates(known: KnownRegression) -> list[str]:
         return []
     kind = "image" if is_image(first.name) else "application" if is_application(first.name) else "package"
     name = first.name if kind == "package" else first.name.partition(":")[2]
-    version = f" to {short(first.version)}" if first.version else ""
-    return [f"the failing program's {kind} {name} was updated{version}", *_installer(first)]
+    own = f"the failing program's own {kind} {name} {short(first.version)}".rstrip()
+    # With the number of all updates, a reader does not take the only named one for the cause.
+    total = known.update_count if kind == "package" and first.patch_id == known.symptom.patch_id else None
+    if total == 1:
+        return [f"the only installed update was {own}"]
+    updates = f"{counted(total, 'update')} were installed, including" if total else "the installed updates include"
+    return [f"{updates} {own}; no update is confirmed as the cause", *_installer(first)]
 
 
 def _installer(update: SuspectedUpdate) -> list[str]:

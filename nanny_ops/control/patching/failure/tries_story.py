@@ -83,11 +83,11 @@ def of(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
     return replace(told, held=held).with_record(record)
 
 
-def intake_advice(named: str, reports: Iterable[PatchReport]) -> str:
-    """Return the action after a rollback of a guest that receives data from outside; empty for any other guest."""
+def intake(reports: Iterable[PatchReport]) -> ResultRecord:
+    """Return the note and the action after a rollback of a guest that receives data; empty for any other guest."""
     kinds = dict.fromkeys(_INTAKE.get(one.kind, one.kind) for report in reports for one in report.intake or ())
-    guest = f"guest {named}" if named.isdigit() else named
-    return f"check whether {guest} {data_loss.RECEIVED} ({', '.join(kinds)})" if kinds else ""
+    note = f"the guest receives data from outside ({', '.join(kinds)}), which the rollback may have discarded"
+    return result_record.of(note=note, action=data_loss.CHECK) if kinds else ResultRecord()
 
 
 def _status(tries: Tries) -> str:
@@ -109,7 +109,7 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> Resul
         else:
             found = found.adding(note=_LOSS_ENDED)
     if search.rollbacks:
-        found = found.adding(action=intake_advice(named, tries.reports.values()))
+        found = result_record.merged(found, intake(tries.reports.values()))
     if history.versions.needs_admin or history.is_hopeless:
         return found.adding(action=held_versions.search_by_hand(named))
     if search.stop != "done":

@@ -123,6 +123,12 @@ def test_patch_that_was_rolled_back(web1: Debian) -> None:
     web1.compare("patch-rolled-back", "patch.ended")
 
 
+def test_the_verdict_names_the_lost_service_for_programs(web1: Debian) -> None:
+    roll_back_a_patch(web1)
+    (patch,) = [one for one in web1.http.get("/api/orders").json()["items"] if one["outcome"] == "rolled_back"]
+    assert patch["verdict"]["breakage"]["lost"] == [{"kind": "service", "name": "nginx.service", "how": "failed"}]
+
+
 def test_short_and_combined_messages_keep_the_data_loss(web1: Debian) -> None:
     roll_back_a_patch(web1)
     mail = web1.mail("patch.ended")

@@ -99,7 +99,7 @@ def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
         ({"guilty": "", "stops_at": {("shop", 2): False}}, HELD, "shop 2 (confirmed: the installation failed)"),
         ({"guilty": "libssl"}, ATTENTION, "security updates: libssl"),
         ({"needs": {"libxml": "shop"}}, ATTENTION, "security updates: libxml"),
-        ({"intake": [Intake(kind="mail")]}, ATTENTION, "received data in the discarded period (mail)"),
+        ({"intake": [Intake(kind="mail")]}, ATTENTION, "receives data from outside (mail)"),
         ({"kind": LosesByItself}, ATTENTION, "the updates are not the cause"),
         ({"kind": BreaksAtBoot, "guilty": ""}, ATTENTION, "check whether the guest received data"),
     ],

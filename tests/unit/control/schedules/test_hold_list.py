@@ -104,7 +104,7 @@ def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
     advice = " ".join(fleet.get(f"/api/patches/{first}").json()["advice"])
     for text in (advice, words_of(console.get(f"/console/orders/{first}"))):
         assert "this task need not be repeated" in text
-        assert ("received data in the discarded period (mail)" in text) == takes_mail
+        assert ("receives data from outside (mail)" in text) == takes_mail
         assert "still held: cart 2" in text
         assert "start the task again" not in text
     assert "a later patch succeeded" in console.get(f"/console/orders/{first}").text

@@ -20,7 +20,8 @@ def test_a_failure_without_evidence_names_no_cause_and_holds_nothing(sim: Observ
     assert (shop.condition.state, shop.words, shop.needs_attention) == ("works", "has a failure", False)
     assert shop.condition.since is None
     updated, no_search = shop.story.notes
-    assert (shop.story.cause, updated) == ("", "The failing program's package tool was updated to 2.")
+    assert shop.story.cause == ""
+    assert " updates were installed, including the failing program's own package tool 2; no update is " in updated
     assert "; last patched at" in shop.story.summary
     assert no_search.startswith("No search is possible")
     assert shop.story.next_step.count("'nanny-ops ") == 1
