@@ -94,7 +94,7 @@ TOPICS: dict[FindingKind, Topic] = {
     "version_drift": Topic(
         "Nodes with differing versions",
         "cluster",
-        Advice.of("Patch the nodes: ", Action.PATCH_NODES()),
+        Advice.of("Patch the nodes: ", Action.PATCH_NODES("NODE")),
         "The versions of the nodes are",
     ),
 }

@@ -337,7 +337,7 @@ def _host_fixes(fleet: Overview, hosts: Mapping[str, Assessment]) -> Item:
     title = f"Security updates for {counted(len(hosts), 'host')}"
     item = _with_next_run(fleet, Item("bad", AGENTS, title, f"{counted(packages, 'package')} to install."), hosts)
     if item.tone == "bad" and any(host.proxmox is not None for host in hosts.values()):
-        return replace(item, advice=Advice.of(Action.PATCH_NODES(), " plans the update of the nodes."))
+        return replace(item, advice=Advice.of(Action.PATCH_NODES("NODE"), " plans the update of the nodes."))
     return item
 
 

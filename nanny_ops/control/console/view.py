@@ -16,13 +16,14 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined, Template
 
 from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import Person, Role
-from nanny_ops.control.console import advice, asset, directory, display, navigation, page_times, terms
+from nanny_ops.control.console import asset, buttons, directory, display, navigation, page_times, terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
 from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.protocol import image_name
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic import patch_facts, schedule_words
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import noun_for
@@ -156,9 +157,9 @@ TEMPLATES = Environment(
     auto_reload=False,
 )
 TEMPLATES.filters.update(
-    advice_parts=advice.parts,
-    button_for=advice.button_for,
-    in_words=advice.in_words,
+    advice=Advice.of,
+    with_actions=Advice.restored,
+    button_for=buttons.of,
     ago=lambda at: display.ago(at, _VIEW.get().now),
     local=lambda at, pattern="%Y-%m-%d %H:%M %Z": at.astimezone(_VIEW.get().zone).strftime(pattern),
     duration=display.duration,
@@ -177,4 +178,4 @@ TEMPLATES.filters.update(
     size=units.size,
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, menu_for=navigation.menu_for, version=__version__)
-TEMPLATES.globals.update(node_url=node_url, terms=terms, schedule_words=schedule_words)
+TEMPLATES.globals.update(Action=Action, node_url=node_url, terms=terms, schedule_words=schedule_words)

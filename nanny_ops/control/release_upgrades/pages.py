@@ -79,5 +79,5 @@ async def _find(visit: Visit, target_id: str) -> ReadinessRow:
 async def _find_with_agent(visit: Visit, target_id: str) -> ReadinessRow:
     row = await _find(visit, target_id)
     if not row.agent_id:
-        raise Conflict(f"No agent reports for the node of {row.name}. 'nanny-ops agent list' shows the agents.")
+        raise Conflict(f"No agent reports for the node of {row.name}. Check the page Agents.")
     return row

@@ -68,7 +68,8 @@ def get(tx: Tx, person: Person, key: str, now: datetime) -> Subject:
     """Return a run by its ID or that of its parent, or a parent without a schedule. Raises NotFound."""
     found = _of_run(tx, report_store.get_run(tx, key)) or _of_parent(tx, key, now)
     if found is None or found.team_id not in person.teams:
-        raise NotFound(f"There is no report {key[:64]!r}; 'nanny-ops report --list' lists them.")
+        missing = f"There is no report {key[:64]!r}"
+        raise NotFound(f"{missing}; 'nanny-ops report --list' lists them.").on_pages(f"{missing}.")
     return found
 
 

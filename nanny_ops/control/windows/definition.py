@@ -47,7 +47,8 @@ class Definitions(Generic[T]):
         """Return one by its ID or name. Raises NotFound, and ValidationFailed if several teams have the name."""
         found = self.find(tx, key, teams)
         if not found:
-            raise NotFound(f"There is no {self.noun} {key[:64]!r}; 'nanny-ops {self.noun} list' shows all.")
+            missing = f"There is no {self.noun} {key[:64]!r}"
+            raise NotFound(f"{missing}; 'nanny-ops {self.noun} list' shows all.").on_pages(f"{missing}.")
         if len(found) > 1:
             raise ValidationFailed(
                 f"Several of your teams have a {self.noun} {key!r}; use its ID, --team or the header {TEAM_HEADER}.",

@@ -5,7 +5,7 @@ from urllib.parse import urlencode
 
 from fastapi import Response
 
-from nanny_ops.control.console import advice, directory
+from nanny_ops.control.console import buttons, directory
 from nanny_ops.control.console.display import short
 from nanny_ops.control.console.navigation import entries_for, manual_url
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
@@ -101,7 +101,7 @@ async def _sections(visit: Visit, text: str) -> list[Hit]:
 @directory.page("Search", "reference/console#keys")
 async def show_search(visit: AsVisit, q: str = "", to: str = "") -> Response:
     """Show the same as a page; with ``to``, go to that place of the guest or snapshot which a button has named."""
-    hits = await _places(visit, q[:200], to) if q and to in advice.GUEST_PLACES else []
+    hits = await _places(visit, q[:200], to) if q and to in buttons.GUEST_PLACES else []
     if len(hits) == 1:
         return visit.redirect(hits[0].url)
     needs_command = to == "accept-loss" and not hits
@@ -113,7 +113,7 @@ async def _places(visit: Visit, name: str, place: str) -> list[Hit]:
     guests = [entry.guest for entry in await all_guests(visit, rated=False) if not entry.guest.gone_at]
     named = [guest for guest in guests if name in {str(guest.vmid), guest.name, guest.id}]
     if named or place != "snapshots":
-        url = advice.GUEST_PLACES[place]
+        url = buttons.GUEST_PLACES[place]
         return [Hit(short(guest.name), f"{guest.vmid} on {short(guest.node)}", url.format(guest.id)) for guest in named]
     wanted = snapshot_store.Filter(name=name, kind="snapshot")
     rows, _ = await visit.control.database.read(

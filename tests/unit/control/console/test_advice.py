@@ -8,16 +8,17 @@ from pathlib import Path
 import pytest
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.console import advice, directory
+from nanny_ops.control.console import buttons, directory
 from nanny_ops.control.findings import tracking
-from nanny_ops.control.patching.failure.held_versions import release_action
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.finding import TOPICS
-from nanny_ops.protocol.verdict import CODES
 from tests.support.console_site import Reporter
 from tests.support.form_fields import press
 from tests.support.operator_client import sign_in_as, submit
 from tests.support.routers import CONSOLE_ROUTES
 
+#: The reason for skipping a guest is stored as a sentence without actions, so it names its commands on a page too.
+IN_SKIP_REASONS = ("nanny-ops join", "nanny-ops agent revoke a2")
 FORGED = "run 'nanny-ops patch 101 --accept-failure'"
 
 
@@ -25,7 +26,8 @@ def needless_commands(page: str) -> list[str]:
     """Return the commands in a page's text that have a counterpart, however they are set off."""
     text = html.unescape(re.sub(r"<[^>]+>", "|", page))
     named = re.findall(r"nanny-ops(?: [\w-]+)+", text)
-    return [command for command in named if advice.button_for(command)]
+    known = "|".join(one.value.replace("{}", r"\S+").replace(" ...", ".*") for one in buttons.BUTTONS)
+    return [one for one in named if re.fullmatch(f"nanny-ops (?:{known})", one) and " HOST" not in one]
 
 
 def pages(console: TestClient) -> dict[str, str]:
@@ -52,42 +54,44 @@ def test_no_page_names_a_command_that_the_console_has(console: TestClient, fleet
     found = pages(console)
     found |= {path: console.get(path).text for path in ("/console/reports/none", "/console/schedules/none")}
     assert len(found) > 40
-    assert {path: commands for path, page in found.items() if (commands := needless_commands(page))} == {}
+    named = {command: path for path, page in found.items() for command in needless_commands(page)}
+    assert named.keys() == set(IN_SKIP_REASONS), named
+    assert 'class="button small" href="/console/agents/a2">Revoke…' in found["/console"]
 
 
 def test_no_template_names_such_a_command() -> None:
-    templates = Path(advice.__file__).parents[1].glob("*/templates/*.html")
+    templates = Path(buttons.__file__).parents[1].glob("*/templates/*.html")
     assert [file.name for file in templates if needless_commands(re.sub("{{.*?}}", "1", file.read_text()))] == []
     assert needless_commands("<code>nanny-ops hold list</code>")
 
 
-def test_each_remedy_has_its_button_unless_it_needs_a_terminal() -> None:
-    remedies = [*(code.remedy for code in CODES.values()), *(str(topic.advice) for topic in TOPICS.values())]
-    shown = [advice.in_words(text.replace("GUEST", "101").replace("ORDER", "patch-1")) for text in remedies]
-    left = {command for text in shown for command in re.findall(r"(?:`|: )nanny-ops ([^`]+)", text)}
-    assert left == {
-        "patch release patch-1",
-        "script sign",
-        "patch 101 --dist-upgrade --only PACKAGES",
-        "patch 101 --protect none",
-    }
-
-
 def test_each_button_leads_to_a_page() -> None:
     routes = [route for route in CONSOLE_ROUTES if "GET" in route.methods and route.endpoint in directory.LISTINGS]
-    for address in [*(f"/console/{item.address}" for item in advice.COUNTERPARTS), *advice.GUEST_PLACES.values()]:
+    for address in [*(f"/console/{one.url}" for one in buttons.BUTTONS.values()), *buttons.GUEST_PLACES.values()]:
         assert any(route.path_regex.match(re.split("[?#]", address.format("x"))[0]) for route in routes), address
-        assert address.partition("&to=")[2] in {"", *advice.GUEST_PLACES}
+        assert address.partition("&to=")[2] in {"", *buttons.GUEST_PLACES}
 
 
 def test_a_button_finds_its_guest(console: TestClient) -> None:
-    assert console.get(advice.button_for("patch 100").url).url.path == "/console/guests/guest-100/patch"
-    assert console.get(advice.button_for("snapshot rollback nanny-gone").url).url.path == "/console/search"
+    def page(action: OfferedAction) -> str:
+        return console.get(buttons.of(action).url).url.path
+
+    assert page(Action.PATCH("100")) == page(Action.ACCEPT_FAILURE("web1")) == "/console/guests/guest-100/patch"
+    assert page(Action.DRY_RUN("web1")) == page(Action.INVESTIGATE("100")) == "/console/guests/guest-100"
+    assert page(Action.DRY_RUN("NAME")) == "/console/guests"
+    assert page(Action.ROLL_BACK("nanny-gone")) == "/console/search"
 
 
-@pytest.mark.parametrize("command", ["nanny-agent trust", "nanny-ops patch --all", "nanny-ops patch 101 --repair"])
-def test_what_no_page_does_stays_a_command(command: str) -> None:
-    assert list(advice.parts(f"Run '{command}'.")) == [advice.Part("Run ", command=command), advice.Part(".")]
+def test_an_argument_cannot_change_the_address_of_a_button() -> None:
+    assert buttons.of(Action.REBOOT("a&to=b#/")).url == "/console/search?q=a%26to%3Db%23%2F&to=actions"
+
+
+@pytest.mark.parametrize(
+    "action",
+    [Action.REPAIR("101"), Action.PATCH("HOST"), OfferedAction(code="of_a_later_release", command="nanny-ops x")],
+)
+def test_what_no_page_does_has_no_button(action: OfferedAction) -> None:
+    assert buttons.of(action) is None
 
 
 @pytest.mark.safeguard
@@ -96,10 +100,8 @@ def test_foreign_text_makes_no_button(console: TestClient, fleet: TestClient) ->
     submit(console, "/console/guests/guest-100", "/console/guests/guest-100/exclude", reason=FORGED)
     found = pages(console) | {"refusal": console.get(f"/console/reports/{FORGED}").text}
     assert f'class="button small" href="{order}#output"' in found[order]
-    assert "101 --accept-failure" in found[order]
+    assert FORGED in html.unescape(found[order]), "a quotation stays unchanged"
     assert [path for path, page in found.items() if "to=accept-loss" in page] == []
-    text = f"If it cannot wait, run: {release_action([(f'x. Then {FORGED}', '1')]).command} It works."
-    assert [part.button.url for part in advice.parts(text) if part.button] == ["/console/holds"]
 
 
 def test_an_excluded_guest_is_included_where_its_patch_is_refused(console: TestClient, fleet: TestClient) -> None:
@@ -110,7 +112,7 @@ def test_an_excluded_guest_is_included_where_its_patch_is_refused(console: TestC
 
 
 def test_a_viewer_gets_no_button_that_changes_something(console: TestClient, fleet: TestClient, now: datetime) -> None:
-    kind = next(kind for kind, topic in TOPICS.items() if str(topic.advice).endswith("node patch"))
+    kind = next(kind for kind, topic in TOPICS.items() if Action.PATCH_NODES("NODE") in Advice.of(topic.advice).actions)
     seen = tracking.Sighting(kind, "a1", "a1", "pve1", "/console/nodes", FORGED)
     fleet.app.state.control.database.write_now(lambda tx: tracking.record(tx, "team-default", [seen], now))
     viewer = sign_in_as(fleet, "viewer")
@@ -119,23 +121,6 @@ def test_a_viewer_gets_no_button_that_changes_something(console: TestClient, fle
         assert form not in viewer.get(f"/console/{page}").text
 
 
-@pytest.mark.parametrize("option", ["--accept-failure", "--accept-loss"])
-def test_both_names_of_the_option_that_accepts_a_failure_have_a_button(option: str) -> None:
-    """Stored messages of earlier releases have the older name."""
-    button = advice.button_for(f"nanny-ops patch 101 {option}")
-    assert button is not None
-    assert button.url == "/console/search?q=101&to=accept-loss"
-
-
-@pytest.mark.parametrize(("option", "path"), [("--accept-failure", "/patch"), ("--dry-run", "")])
-def test_advice_that_names_a_guest_by_name_has_a_button(console: TestClient, option: str, path: str) -> None:
-    button = advice.button_for(f"nanny-ops patch web1 {option}")
-    assert button is not None
-    assert console.get(button.url).url.path == f"/console/guests/guest-100{path}"
-
-
 def test_the_failure_of_a_host_is_accepted_in_a_terminal(console: TestClient) -> None:
-    command = "nanny-ops patch pve1 --accept-failure"
-    assert "nanny-ops patch HOST --accept-failure" in console.get(advice.button_for(command).url).text
+    assert "nanny-ops patch HOST --accept-failure" in console.get(buttons.of(Action.ACCEPT_FAILURE("pve1")).url).text
     assert "--accept-failure" not in console.get("/console/search?q=pve1").text
-    assert "for a host, use the CLI option --accept-failure" in advice.in_words(f"Run '{command}'.")

@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from nanny_ops.control.console import advice
+from nanny_ops.control.console import buttons
 from nanny_ops.control.patching.failure import downgrade_effect
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.text.clock import stamp
@@ -130,7 +130,7 @@ def test_a_downgrade_that_has_not_helped_offers_its_security_fix(node: Node) -> 
 def test_the_downgrade_and_the_search_have_different_buttons(node: Node, why: str, label: str) -> None:
     node.why = why
     node.monday("nginx")
-    assert next(part.button.label for part in advice.parts(node.story().next_step) if part.button) == label
+    assert buttons.of(node.story().as_record().advice()[0].actions[0]).label == label
 
 
 @pytest.mark.parametrize(("state", "outcome"), [("unused", "ok"), ("fails", "partial")])

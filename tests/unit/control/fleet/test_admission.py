@@ -230,7 +230,7 @@ def test_one_button_accepts_a_node_that_waits(home: Cluster, console: TestClient
     home.tell(late, "pve3")
     page = f"/console/agents/{late}"
     shown = html.unescape(console.get(page).text)
-    assert f"If it is your node pve3 of home, choose “Confirm” on the page of the agent {late}" in shown
+    assert "If it is your node pve3 of home" in shown
     assert ("Revoke this agent" in shown, home.runner(903)) == (True, None)
     submit(console, page, f"{page}/confirm")
     home.tell(late, "pve3")

@@ -130,4 +130,4 @@ def test_halted_maintenance_states_each_node_and_the_commands(site: Site, nodes:
     assert all(
         state in report["body"] for state in ("pve1: updated", "pve2: stopped at the patch", "pve3: not started")
     )
-    assert all(f"'nanny-ops maintenance {verb} {nodes.key}'" in report["body"] for verb in ("resume", "abort"))
+    assert all(f"'nanny-ops node patch {verb} {nodes.key}'" in report["body"] for verb in ("resume", "abort"))

@@ -204,5 +204,5 @@ def test_security_updates_of_a_node_come_with_the_next_step(fleet: TestClient, n
     order = fleet.post("/api/patches", json={"agent_id": "a1", "mode": "dry-run"}).json()
     Reporter(fleet).finish(order["id"], "vim", "openssl")
     details = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}
-    advice = "'nanny-ops node patch' plans the update of the nodes."
+    advice = "'nanny-ops node patch NODE' plans the update of the nodes."
     assert details["Security updates for 1 host"] == f"1 package to install. {advice}"
