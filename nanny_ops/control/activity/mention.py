@@ -26,7 +26,8 @@ class Mentions:
     def write(self, value: object) -> str:
         """Write a detail: an ID as its name, or else by its first digits."""
         if isinstance(value, dict):
-            return ", ".join(f"{key} {self.write(item)}" for key, item in value.items())
+            given = {key: item for key, item in value.items() if item not in ("", None, [], {})}
+            return ", ".join(f"{key.replace('_', ' ')} {self.write(item)}" for key, item in given.items())
         if isinstance(value, list):
             return ", ".join(map(self.write, value))
         if isinstance(value, bool):

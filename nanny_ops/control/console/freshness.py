@@ -35,9 +35,14 @@ def require_current(sent: FormData, current: str, what: str) -> None:
         )
 
 
+def was_carried_out(request: Request, sent: FormData) -> bool:
+    """Return whether this browser has already had a form carried out."""
+    return sent.get(ONCE) in _keys(request)
+
+
 def require_new(request: Request, sent: FormData) -> None:
     """Raise Conflict if this browser has already had a form carried out."""
-    if sent.get(ONCE) in _keys(request):
+    if was_carried_out(request, sent):
         raise Conflict(
             "This form was already sent, so nothing was repeated. Its secret is shown only once; "
             "if you have not copied the secret, replace it with a new one."

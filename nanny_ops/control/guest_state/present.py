@@ -91,14 +91,18 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         # The entry of a flawless patch tells only of this rollback, and would stay seen after the next one.
         if other is None or other.tone == "ok" or (last and last.is_flawless and other.at == last.at):
             found[undone.machine.id] = _of_undone(undone)
-    for key, today in story.by_id(tx, person.teams).items():
+    stories = story.by_id(tx, person.teams)
+    for key, today in stories.items():
         if today.story is None or (machine := history.machines.by_id.get(key)) is None:
             continue
         if search := running.get(machine.place):
             found[key] = _of_search(machine, today, today.story, search, found.get(key))
         elif today.needs_attention:
             found[key] = _of_story(machine, today, today.story, found.get(key))
-    found |= {key: _with_losses(found.get(key), losses) for key, losses in discarded.find(tx, history, now).items()}
+    found |= {
+        key: _with_losses(found.get(key), losses, stories.get(key, story.SOUND))
+        for key, losses in discarded.find(tx, history, now).items()
+    }
     excluded = left_alone.excluded(tx, person.teams, now)
     return {key: state for key, state in found.items() if state.condition.has_fault or key not in excluded}
 
@@ -149,17 +153,18 @@ def _event(attempt: Attempt) -> str:
     return f"{attempt.order_id or attempt.parent_id} {attempt.mark}"
 
 
-def _with_losses(state: State | None, losses: Sequence[Loss]) -> State:
+def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetStory) -> State:
     """Return the item of a machine with the data that recent rollbacks discarded, also after further patches."""
     last, _, is_requested = losses[-1]
     # What an earlier patch has installed, and the result of its health check, are history after an admin's rollback.
     if state is None or (is_requested and state.tone == "ok" and state.at < last.at):
         headline = _REQUESTED if is_requested else _EARLIER_LOSS
+        lasting = today.story.as_record().only("cause", "held") if today.story else ResultRecord()
         state = State(
             machine=last.machine,
             tone="ok",
             title=f"{last.machine.name}: {headline}",
-            record=result_record.of(headline),
+            record=_printable(lasting.replacing(headline)),
             path=f"/console/orders/{last.order_id}",
             at=last.at,
             causes=frozenset(),

@@ -41,7 +41,14 @@ from nanny_ops.control.patching import (
     status_update,
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.failure import downgrade_offer, pinned_fixes, pinning, recent_updates, undone_patch
+from nanny_ops.control.patching.failure import (
+    downgrade_offer,
+    pinned_fixes,
+    pinning,
+    recent_updates,
+    undone_downgrade,
+    undone_patch,
+)
 from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol import data_loss, kept_state
@@ -159,6 +166,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         if row is not None:
             advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None:
+            undone_downgrade.after_rollback(tx, TargetId(scope, target), undoing.downgrades)
             undone_patch.after_rollback(tx, order, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None and row.state in (*snapshot_store.MANAGED_STATES, "gone"):
             snapshot.mark(tx, row, "rolled_back", now, reason="")

@@ -11,8 +11,9 @@ from nanny_ops.control.accounts import second_factor
 from nanny_ops.control.accounts.api import second_factor as second_factor_api
 from nanny_ops.control.accounts.api.user import check_code, check_password, set_session_cookie
 from nanny_ops.control.accounts.second_factor import PENDING_LIFETIME, Pending
-from nanny_ops.control.console import directory
+from nanny_ops.control.console import directory, freshness
 from nanny_ops.control.console import view as console_view
+from nanny_ops.control.console.form import FormState
 from nanny_ops.control.console.form_values import read_record
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http import browser
@@ -44,7 +45,7 @@ async def show_code_form(request: Request, target: Annotated[str, Query(alias="n
     try:
         pending = _pending(request)
     except TokenExpired:
-        return _begin_again(target)
+        return _after_setup(request) if _is_sent_again(request) else _begin_again(target)
     if not pending.key:
         return console_view.render(request, None, "second_factor_code.html", {"target": target})
     key = second_factor.to_response(pending, control.sessions.keyring, control.clock())
@@ -111,6 +112,17 @@ async def remove_second_factor(visit: AsVisit) -> Response:
 def _pending(request: Request) -> Pending:
     control, sealed = state_of(request), request.cookies.get(browser.host_cookie(request, COOKIE), "")
     return Pending.read(control.sessions.keyring, sealed, control.clock())
+
+
+def _is_sent_again(request: Request) -> bool:
+    refused: FormState | None = getattr(request.state, "refused", None)
+    return refused is not None and freshness.was_carried_out(request, refused.sent)
+
+
+def _after_setup(request: Request) -> Response:
+    notice = "The second factor is on. Recovery codes are shown only once; if you lost them, create new ones."
+    console_view.set_notice(request, notice)
+    return RedirectResponse(ACCOUNT_PAGE, HTTPStatus.SEE_OTHER)
 
 
 def _begin_again(target: str) -> Response:

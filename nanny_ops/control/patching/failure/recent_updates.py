@@ -141,6 +141,13 @@ def remember_restarts(tx: Tx, order: StoredOrder) -> None:
         _put(tx, status, replace(record, downgraded=sorted(done, key=lambda one: one.at)))
 
 
+def forget_downgrades(tx: Tx, place: TargetId, updates: Collection[RecentUpdate]) -> None:
+    """Store that a rollback has brought these updates back."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        record = record_of(status)
+        _put(tx, status, replace(record, downgraded=[one for one in record.downgraded if one.update not in updates]))
+
+
 def remember_search(tx: Tx, place: TargetId, order_id: str) -> None:
     """Store the last search of a target."""
     if (status := patch_status_store.find(tx, *place)) is not None:

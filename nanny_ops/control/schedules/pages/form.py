@@ -38,6 +38,7 @@ _ALWAYS_SENT = ("name", "select", "all", "reboot", "maintenance")
 @directory.page("New schedule", "schedules", role="operator")
 async def show_form(visit: AsVisit) -> Response:
     """Show the form with the defaults."""
+    visit.require("operator")
     return await _render(visit, None, sent_before(visit))
 
 
@@ -55,6 +56,7 @@ async def add_schedule(visit: AsVisit) -> Response:
 async def show_edit_form(visit: AsVisit, schedule_id: str) -> Response:
     """Show the form with a schedule in it."""
     old = await schedule_api.get_schedule(schedule_id, visit.person, visit.control)
+    visit.person.require(old.team_id, "operator", "patch")
     return await _render(visit, old, sent_before(visit))
 
 
@@ -167,8 +169,7 @@ async def _own_window(visit: Visit, old: Schedule | None) -> WindowRequest:
 
 def _when(sent: FormData, old: Schedule | None, own: WindowRequest) -> dict[str, Any]:
     window = window_fields.text(sent, "window")
-    # The form of a schedule with a shared window has no day ticked, so a day or a rule is a new time.
-    if old and not old.time and ("days" in sent or window_fields.text(sent, "rule")):
+    if old and not old.time and window_fields.has_new_time(sent, replace(own, cron="")):
         if window not in ("", old.window_id):
             raise ValidationFailed("window: choose either another window or a time of its own.", field="window")
         window = ""

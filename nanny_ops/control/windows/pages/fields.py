@@ -47,6 +47,14 @@ def shown(window: WindowRequest, sent: FormData) -> dict[str, Any]:
     }
 
 
+def has_new_time(sent: FormData, window: WindowRequest) -> bool:
+    """Return whether a field of the time was changed in the form of a window without a rule, which ticks no day."""
+    before = shown(window, FormData())
+    unchanged = {"start": before["simple"].start, "duration_seconds": before["length"], "time_zone": window.time_zone}
+    is_edited = any(text(sent, name, value) != value for name, value in unchanged.items())
+    return is_edited or "days" in sent or bool(text(sent, "rule") or text(sent, "week"))
+
+
 def read(sent: FormData, old: WindowRequest) -> dict[str, Any]:
     """Return the fields of a window that the form has. Raises ValidationFailed."""
     length = text(sent, "duration_seconds")
