@@ -19,6 +19,10 @@ SymptomState = Literal["ended", "stays", "unknown"]
 TestResult = Literal["works", "fails", "unclear"]
 #: The CVEs of an update that a sentence names.
 NAMED_CVES = 10
+#: Seconds that a program may take for one test; the question expires five minutes later.
+MAX_RUN_TIMEOUT = 25 * 60
+#: Who is to answer a question. ``lost_command``: its time limit has passed, so its terminal has probably gone.
+Answerer = Literal["person", "command", "lost_command"]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -42,6 +46,8 @@ class DowngradeRequest:
     emergency: Emergency = ""
     #: Test by hand or with a program of your own: the search waits for an answer after each step.
     ask: bool = False
+    #: With ``ask``: the seconds within which a program answers, as for ``--run``; 0 if a person answers.
+    run_timeout: Annotated[int, Ge(0), Le(MAX_RUN_TIMEOUT)] = 0
 
     @property
     def has_own_test(self) -> bool:
@@ -58,6 +64,7 @@ class SearchQuestion:
     text: str
     #: Without an answer by this time, the search installs all updates again and ends.
     expires_at: str
+    waits_for: Answerer = "person"
 
 
 @dataclass(frozen=True, kw_only=True)

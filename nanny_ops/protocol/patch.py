@@ -36,6 +36,8 @@ MAX_TIMEOUT = 86_400
 DEFAULT_EXPIRY = 86_400
 #: Maximum size of each output stream in bytes; the rest is cut off and marked.
 OUTPUT_CAP = 16 * 1024 * 1024
+#: The size of a script, and the length of its name.
+MAX_SCRIPT, MAX_SCRIPT_NAME = 1024 * 1024, 100
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -337,7 +339,7 @@ class ScriptUpload:
     """A script to add; its ``#!`` line names the interpreter."""
 
     name: Annotated[str, MinLen(1), MaxLen(128)]
-    content: Annotated[str, MinLen(1), MaxLen(1024 * 1024)]
+    content: Annotated[str, MinLen(1), MaxLen(MAX_SCRIPT)]
     description: Annotated[str, MaxLen(1024)] = ""
 
 

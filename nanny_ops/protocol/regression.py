@@ -139,6 +139,8 @@ class Regression:
     count_since: Tally | None = None
     #: How often it failed: runs, requests, crashes or log lines; for a state, checks. 0 if unknown.
     failures: Count = 0
+    #: For an open request: the further successes in a row that end it; several if some came between its failures.
+    missing_successes: Count = 0
     #: Whether its service has answered no request since. Null for other signals, and if unknown.
     fails_every_request: bool | None = None
     #: Whether it is a state that also changes in normal operation.

@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.text import text_file
+from nanny_ops.protocol.text import text_file, units
 
+#: Bytes of a file without a limit of its own, and characters of a line; no request to the control plane holds more.
+MAX_INPUT = 8 * 2**20
 #: A line of known_hosts: names, the kind of the key, the key; all keys begin alike. A comment may follow.
 HOST_KEY = re.compile(r"(\S+)\s+([a-z][a-z0-9@.-]+)\s+(AAAA[A-Za-z0-9+/]+={0,2})(?:\s.*)?")
 
@@ -21,12 +23,16 @@ def read(path: Path) -> str:
     return decode(read_bytes(path), str(path))
 
 
-def read_bytes(path: Path) -> bytes:
-    """Return a file's bytes. Raises SettingsError."""
+def read_bytes(path: Path, limit: int = MAX_INPUT) -> bytes:
+    """Return a file's bytes. Raises SettingsError, also for more than ``limit`` bytes."""
     try:
-        return path.read_bytes()
+        with path.open("rb") as file:
+            content = file.read(limit + 1)  # a pipe or a device does not tell its size
     except OSError as error:
         raise SettingsError(f"{path} cannot be read: {error.strerror}.") from error
+    if len(content) > limit:
+        raise SettingsError(f"{path} is larger than the limit of {units.size(limit)}; check the name, or shorten it.")
+    return content
 
 
 def decode(content: bytes, name: str) -> str:
@@ -37,9 +43,9 @@ def decode(content: bytes, name: str) -> str:
         raise SettingsError(f"{name}, {error}.") from error
 
 
-def read_script(path: Path) -> str:
+def read_script(path: Path, limit: int = MAX_INPUT) -> str:
     """Return a script as Linux can run it, and say on stderr what was changed for that. Raises SettingsError."""
-    content = read_bytes(path)
+    content = read_bytes(path, limit)
     text = decode(content, str(path))
     if text.encode() != content:
         sys.stderr.write(f"{path}: converted to UTF-8 without a byte-order mark and to LF line ends.\n")
@@ -125,7 +131,9 @@ def lines() -> Iterator[str]:
             if encoding := text_file.marked(stream.buffer.peek(4)):
                 stream.reconfigure(encoding=encoding)
     try:
-        while line := stream.readline():
+        while line := stream.readline(MAX_INPUT + 1):
+            if len(line) > MAX_INPUT:
+                raise SettingsError(f"A line of standard input is longer than the limit of {units.size(MAX_INPUT)}.")
             yield line.rstrip("\r\n").removeprefix("\ufeff")
     except UnicodeDecodeError as error:
         raise SettingsError("Standard input is not UTF-8.") from error

@@ -133,7 +133,7 @@ def _of_downgrade(order: StoredOrder, row: NamedOrder, task: RunningTask) -> Run
     if not order.request_as(downgrade_progress.DowngradeSpec).search:
         return replace(task, title=f"Downgrade on {name}", reason=order.reason)
     progress = f"{counted(len(search.steps), 'test')} done" if search else task.progress
-    needs_answer = search is not None and search.question is not None
+    needs_answer = search is not None and search.question is not None and search.question.waits_for != "command"
     return replace(
         task,
         title=f"Search for the faulty update on {name}",

@@ -7,13 +7,13 @@ from typing import Any
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.run_state import PREVIOUS, RunState
 from nanny_ops.control.assistant.tool import join_first
+from nanny_ops.control.support.shown_text import visible
 from nanny_ops.protocol.assistant import Action, Evidence, Recommendation, Report, ToolResult, Triage
 from nanny_ops.protocol.logic.package_list import plain
 
 #: Characters of a reference that are quoted if no tool answers.
 QUOTED = 4000
-#: Characters that reorder the text after them, and the start of a heading unless it is a comment in a block of code.
-_DIRECTIONS = re.compile("[\u202a-\u202e\u2066-\u2069]")
+#: The start of a heading, unless it is a comment in a block of code.
 _HEADING = re.compile(r"(?P<code>^```.*?(?:^```|\Z))|^(?P<indent> {0,3})#", re.MULTILINE | re.DOTALL)
 _HEADINGS = {"percent": "%", "gib": "GiB", "kib s": "KiB/s", "vcpus": "vCPUs", "vmid": "VMID", "cpu": "CPU", "ha": "HA"}
 
@@ -75,7 +75,7 @@ def table(rows: Sequence[dict[str, Any]]) -> str:
 
 def escape(text: str, *, keep_headings: bool = False) -> str:
     """Keep text from machines, documents and models from becoming HTML, links, images, headings or controls."""
-    lines = _DIRECTIONS.sub("\N{REPLACEMENT CHARACTER}", "\n".join(map(plain, text.expandtabs(4).splitlines())))
+    lines = visible("\n".join(map(plain, text.expandtabs(4).splitlines())))
     if not keep_headings:
         lines = _HEADING.sub(lambda found: found["code"] or f"{found['indent']}\\#", lines)
     return re.sub(r"\\(?=[\\<(:|])|<(?=[\w/!?])|(?<=\])[(:]", r"\\\g<0>", lines)

@@ -195,7 +195,7 @@ class Database:
     def _read(self, run: Callable[[Tx], T]) -> tuple[T, list[Callable[[Tx], None]]]:
         try:
             with self._reading.connect() as connection, connection.begin():
-                tx = Tx(connection, seal=self.seal, only_reads=True)
+                tx = Tx(connection, seal=self.seal, only_reads=True, storage_fault=self.fault)
                 return run(tx), tx.deferred
         except (OperationalError, InterfaceError) as error:
             log.error("database cannot be read", reason=str(error.orig))

@@ -34,6 +34,8 @@ class Tx:
     seal: bytes = b""
     #: True if no decision depends on what is read, so that no rows are locked.
     only_reads: bool = False
+    #: In a read, why the latest writes have failed; empty if they are stored.
+    storage_fault: str = ""
     #: A cache shared by the callers of one commit; cleared when a write is rolled back.
     shared: dict[str, Any] = field(default_factory=dict)
     #: What :meth:`write` has put off.

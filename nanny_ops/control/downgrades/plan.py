@@ -125,6 +125,8 @@ def _validate(request: DowngradeRequest) -> None:
             raise ValidationFailed(f"packages: {entry!r} is neither NAME nor NAME=VERSION.", field="packages")
     if request.ask and not request.search:
         raise ValidationFailed("ask: only a search asks for test results; set search too.", field="ask")
+    if request.run_timeout and not request.ask:
+        raise ValidationFailed("run_timeout: it limits the wait for an answer; set ask too.", field="run_timeout")
     if request.ask and request.probes:
         raise ValidationFailed("ask: a search has one test; set either ask or probes.", field="ask")
     if any(probe.kind not in STATELESS for probe in request.probes):

@@ -17,6 +17,9 @@ from nanny_ops.control.installation.checks import pause as pause_check
 from nanny_ops.control.installation.problem import Problem, Tone
 from nanny_ops.control.settings import Settings
 
+#: These rest on the absence of a stored report, which shows nothing while no report can be stored.
+_OF_SILENCE = ("agent_silent", "agent_never_reported")
+
 
 def find(tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> list[Problem]:
     """Return the problems of the control plane and those of some teams, the gravest first."""
@@ -27,4 +30,6 @@ def find(tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> l
         found += schedules.find(tx, team_id, now)
         found += destinations.find(tx, team_id, now)
         found += tokens.find(tx, team_id, now)
+    if tx.storage_fault:
+        found = [problem for problem in found if problem.code not in _OF_SILENCE]
     return sorted(found, key=lambda problem: get_args(Tone).index(problem.tone))

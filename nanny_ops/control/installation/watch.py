@@ -15,7 +15,7 @@ from nanny_ops.control.fleet.presence.absence import Absences
 from nanny_ops.control.installation import announcement
 from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation import store as installation_store
-from nanny_ops.control.installation.checks.control_plane import MAKE_ROOM
+from nanny_ops.control.installation.checks.control_plane import MAKE_ROOM, NOT_STORED
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.notifications import message, rule
 from nanny_ops.control.notifications import store as notification_store
@@ -63,7 +63,7 @@ class InstallationWatch:
         from nanny_ops.control.notifications import outbox  # not loaded without need
 
         self._last_fault = now
-        title, lines = "The control plane cannot store anything, so nothing is patched", [fault, MAKE_ROOM]
+        title, lines = NOT_STORED, [fault, MAKE_ROOM]
         if self.database.damage:
             title, lines = "The control plane's database is damaged", [fault]
         alarm = message.alarm(title, lines, now)

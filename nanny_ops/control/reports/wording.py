@@ -1,12 +1,12 @@
 """Prepare texts from machines for reports and messages, and choose their time zone."""
 
-import re
 from collections import Counter
 from contextlib import suppress
 from datetime import tzinfo
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.support.shown_text import visible
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.local_time import find_zone
 from nanny_ops.errors import ValidationFailed
@@ -20,13 +20,11 @@ LINE = 500
 LONG_LINE = 2000
 #: Windows of a team that decide about its time zone.
 MAX_WINDOWS = 100
-#: Characters that reorder the text after them.
-_REORDERING = re.compile("[\u202a-\u202e\u2066-\u2069]")
 
 
 def line(text: str, limit: int = LINE) -> str:
     """Return a text as one line of bounded length, without control characters and known secrets."""
-    clean = masked(_REORDERING.sub("\ufffd", plain(" ".join(text.split()))).encode()).decode(errors="replace")
+    clean = masked(visible(plain(" ".join(text.split()))).encode()).decode(errors="replace")
     return shortened(clean, limit)
 
 

@@ -15,12 +15,12 @@ from nanny_ops.errors import NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.patch_scripts import shipped
 from nanny_ops.patch_scripts.distribution import SERVED, script_for
 from nanny_ops.patch_scripts.shipped import identifier
-from nanny_ops.protocol.patch import ScriptUpload, ScriptVersion
+from nanny_ops.protocol.patch import MAX_SCRIPT_NAME, ScriptUpload, ScriptVersion
 from nanny_ops.protocol.text import text_file
 from nanny_ops.protocol.text.clock import stamp
 
 #: A name becomes part of a URL.
-NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,99}")
+NAME = re.compile(rf"[a-z0-9][a-z0-9._-]{{0,{MAX_SCRIPT_NAME - 1}}}")
 
 
 def ship(tx: Tx, now: datetime) -> None:

@@ -5,6 +5,8 @@ import io
 import re
 from collections.abc import Iterable, Sequence
 
+from nanny_ops.control.support.shown_text import visible
+
 #: Where a spreadsheet would begin a formula: at the start of a cell, or after what another locale splits cells at.
 _FORMULA = re.compile('(?:^|(?<=[;\t\r\n]))(?=[ "]*[-=+@\uff1d\uff0b\uff0d\uff20])|^(?=[\t\r\n])')
 
@@ -14,5 +16,9 @@ def write(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> bytes:
     text = io.StringIO()
     writer = csv.writer(text)
     writer.writerow(columns)
-    writer.writerows([_FORMULA.sub("'", cell) if isinstance(cell, str) else cell for cell in row] for row in rows)
+    writer.writerows(map(_as_text, row) for row in rows)
     return text.getvalue().encode("utf-8-sig", "replace")
+
+
+def _as_text(cell: object) -> object:
+    return _FORMULA.sub("'", visible(cell)) if isinstance(cell, str) else cell

@@ -3,7 +3,7 @@
 import re
 
 #: Control characters, and those that reorder the text after them.
-_INVISIBLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\u202a-\u202e\u2066-\u2069]")
+_INVISIBLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 
 
 def words(keyword: object) -> str:
@@ -14,4 +14,9 @@ def words(keyword: object) -> str:
 def short(value: object, length: int = 64) -> str:
     """Cut a text to a length, and make its control characters visible."""
     text = "" if value is None else str(value)
-    return _INVISIBLE.sub("\ufffd", text if len(text) <= length else f"{text[: length - 1]}…")
+    return visible(text if len(text) <= length else f"{text[: length - 1]}…")
+
+
+def visible(text: str) -> str:
+    """Replace the characters that control a terminal or reorder text; tabs and line ends stay."""
+    return _INVISIBLE.sub("\ufffd", text)

@@ -27,7 +27,7 @@ from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.rollback import permitting_operation
-from nanny_ops.protocol.text import text_file, toml_file
+from nanny_ops.protocol.text import toml_file
 from nanny_ops.protocol.text.times import Times
 from nanny_ops.protocol.text.times import parse as parse_times
 
@@ -45,9 +45,9 @@ USUAL_OPERATIONS = frozenset({PATCH, INVESTIGATION})
 ANY_KEY, OFFLINE = "control-plane", "offline"
 #: Maximum signature threshold.
 MAX_SIGNERS = 16
-#: A failed redirection or a full disk leaves an empty file too. One with a comment is taken to be meant.
+#: A failed redirection or a full disk leaves an empty file too.
 EMPTY = (
-    "The policy file is empty, which allows patches of the host and all guests. "
+    "The policy file has no settings, which allows patches of the host and all guests. "
     'If that is meant, write operations = ["patch", "investigation"].'
 )
 
@@ -230,8 +230,7 @@ def load(path: str) -> Policy:
         return READING
     known = {key.name for key in fields(Policy)} - {"warning"}
     try:
-        content = Path(path).read_bytes()
-        table = toml_file.read(content, known)
+        table = toml_file.read(Path(path).read_bytes(), known)
     except (OSError, ValueError) as error:
         raise SettingsError(f"The policy file {path} cannot be read: {error}") from error
     for key in table:
@@ -242,7 +241,7 @@ def load(path: str) -> Policy:
         values["times"] = _times(path, values["times"], values.get("time_zone", ""))
     elif "time_zone" in values:
         raise SettingsError(f"'time_zone' in {path} has no effect without 'times'.")
-    return Policy(**values, warning="" if text_file.decode(content).strip() else EMPTY)
+    return Policy(**values, warning="" if table else EMPTY)
 
 
 def report(policy: Policy, path: str) -> PolicyReport:

@@ -154,12 +154,13 @@ def test_proxmox_question_triggers_a_new_collection(owner: Owner) -> None:
     assert (len(owner.user.given), hastened) == (1, ["proxmox"])
 
 
-def test_a_file_that_became_empty_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize("text", ["", '# operations = ["investigation"]\n\n'])
+def test_a_file_that_became_empty_is_logged(tmp_path: Path, caplog: pytest.LogCaptureFixture, text: str) -> None:
     owner = Owner(tmp_path, 'operations = ["patch", "investigation"]\n')
-    owner.write("")
+    owner.write(text)
     owner.now += 2
     assert owner.watch.refresh()
-    assert caplog.text.count("The policy file is empty") == 1
+    assert caplog.text.count("The policy file has no settings") == 1
 
 
 @pytest.mark.parametrize(

@@ -31,8 +31,8 @@ NOT_OFFERED = {
     "place release upgrade": {"start_stopped", "hooks", "bake_seconds", "expires_at", "wait_for_repair_seconds"},
     "start rollout": {"by_hand", "accept_loss", "as_shown"},  # no person watches a play, or reviews its dry run
     "plan rollout": {"by_hand", "accept_loss", "as_shown"},
-    "place downgrade": {"ask"},  # no person answers the questions of a search in a play
-    "plan downgrade": {"ask"},
+    "place downgrade": {"ask", "run_timeout"},  # no person answers the questions of a search in a play
+    "plan downgrade": {"ask", "run_timeout"},
     "place order": {"expires_at"},
     "sign script": {"algorithm"},  # there is one
     "set password": {"current"},  # of one's own account alone, which no program changes

@@ -28,6 +28,7 @@ from nanny_ops.cli.node.join import (
 from nanny_ops.cli.node.join.cluster import Cluster
 from nanny_ops.cli.node.join.step import Step
 from nanny_ops.cli.node.status import agent_id_of
+from nanny_ops.cli.terminal import text_input
 from nanny_ops.cli.terminal.exit_code import DONE, FAILED
 from nanny_ops.errors import IdentityRefused, MachineError, ProxmoxError, ProxmoxUnauthorized, SettingsError
 from nanny_ops.helper import settings as helper_settings
@@ -40,6 +41,7 @@ from nanny_ops.protocol.agents import join_script
 from nanny_ops.protocol.agents.join import Allowance, JoinProgress
 from nanny_ops.protocol.agents.join_script import SCRIPT_FILE, TOKEN_VARIABLE, Address
 from nanny_ops.protocol.pve.pve_access import COMMENT, ONLY_AUDITS, READER, WORKER
+from nanny_ops.protocol.release import ARCHIVE_CAP
 
 READ_TOKEN = CREDENTIAL_STORE / f"{CREDENTIAL}pve-token"
 HELPER_SOCKET = "/run/nanny-agent-helper.socket"
@@ -247,10 +249,10 @@ class Joining:
         if self.options.script:  # with which it fetches and verifies the package of its own architecture
             receive = f"read -r {TOKEN_VARIABLE} && export {TOKEN_VARIABLE} && cat >{SCRIPT_FILE}"
             command = f"{receive} && {shlex.join(['sh', SCRIPT_FILE, *in_full])}"
-            return command, f"{token}\n".encode() + Path(self.options.script).read_bytes()
+            return command, f"{token}\n".encode() + text_input.read_bytes(Path(self.options.script))
         if self.options.package:
             authority = step.read(Path(self.settings.ca_file)) if self.settings.ca_file else ""
-            package = Path(self.options.package).read_bytes()
+            package = text_input.read_bytes(Path(self.options.package), ARCHIVE_CAP)
             return join_script.with_package(Address(self.settings.url, authority), token, package, in_full)
         new, old = (shlex.join(["nanny-agent", "join", *given]) for given in (in_full, words))
         return f"if {cluster.KNOWS_ALLOW}; then {new}; elif {cluster.HAS_AGENT}; then {old}; else {NO_AGENT}; fi", b""

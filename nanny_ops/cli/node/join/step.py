@@ -10,11 +10,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from nanny_ops.cli.terminal import text_input
 from nanny_ops.errors import MachineError, NannyError, SettingsError
 from nanny_ops.machine.run import run
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.agents.join_script import TOKEN_VARIABLE
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.text import text_file
 
 #: Seconds for a program; apt may wait two minutes for its lock.
 DEADLINE = 600.0
@@ -69,11 +71,9 @@ def write(path: Path, text: str, mode: int) -> None:
 
 
 def read(path: Path) -> str:
-    """Return the text of a file; empty if there is none."""
-    try:
-        return path.read_text("utf-8-sig", "replace")
-    except FileNotFoundError:
-        return ""
+    """Return the text of a file; empty if there is none. Raises SettingsError."""
+    content = text_input.read_bytes(path) if path.exists() else b""
+    return text_file.plain(content.decode(errors="replace"))
 
 
 def ask(question: str, alternative: str) -> str:

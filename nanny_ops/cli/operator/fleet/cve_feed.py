@@ -15,6 +15,7 @@ from nanny_ops.cli import missing_extra
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.exit_code import FAILED
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, age, show, warn
+from nanny_ops.cli.terminal.text_input import MAX_INPUT
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError, TooLarge, ValidationFailed
 from nanny_ops.protocol.cve import MANIFEST, AdvisoryFeed, BundledFeed
@@ -125,7 +126,8 @@ def _import_bundle(client: Client, file: Path, options: dict[str, str]) -> tuple
     """Return the feeds that were imported, and the number of those that were refused."""
     feeds = []
     with zipfile.ZipFile(file) as archive:
-        listed = msgspec.json.decode(archive.read(MANIFEST), type=list[BundledFeed])
+        with archive.open(MANIFEST) as manifest:
+            listed = msgspec.json.decode(manifest.read(MAX_INPUT), type=list[BundledFeed])
         if archive.testzip() is not None:
             raise zipfile.BadZipFile
         for one in listed:

@@ -19,7 +19,7 @@ from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines,
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol import record_text
-from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRun
+from nanny_ops.protocol.downgrade_run import MAX_RUN_TIMEOUT, DowngradeChoice, DowngradePlan, DowngradeRun
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.operation import Status
@@ -52,7 +52,7 @@ Search = Annotated[
 ]
 Run = Annotated[str | None, typer.Option("--run", metavar="COMMAND", help=RUN_HELP)]
 #: A search waits 30 minutes for each answer, so the command must end before that.
-RunTimeout = Annotated[int, duration(TIMEOUT_HELP, "--run-timeout", low=1, high=25 * 60, rich_help_panel=MORE)]
+RunTimeout = Annotated[int, duration(TIMEOUT_HELP, "--run-timeout", low=1, high=MAX_RUN_TIMEOUT, rich_help_panel=MORE)]
 IgnoreExclusion = Annotated[bool, typer.Option("--ignore-exclusion", help=EXCLUDED_HELP, rich_help_panel=MORE)]
 OfHost = Annotated[bool, typer.Option("--host", help=HOST_HELP, rich_help_panel=MORE)]
 Ask = Annotated[bool, typer.Option("--ask", help="Test by hand, and answer after each step.")]
@@ -93,6 +93,7 @@ def downgrade(
         "allow_vendor": allow_vendor,
         "ignore_exclusion": ignore_exclusion,
         "ask": tester is not None,
+        **({} if run is None else {"run_timeout": run_timeout}),
         **emergency_option.field(emergency),
     }
     with connect() as client:

@@ -1,7 +1,9 @@
 """``nanny-ops script``: what patch orders run."""
 
 import hashlib
+import re
 import sys
+import unicodedata
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
@@ -15,7 +17,8 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal import text_input
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, show, show_one
-from nanny_ops.errors import Conflict
+from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.protocol.patch import MAX_SCRIPT, MAX_SCRIPT_NAME
 from nanny_ops.protocol.signature import script_message
 
 app = Noun("Patch scripts.")
@@ -37,13 +40,21 @@ def add(
     as_json: AsJson = False,
 ) -> None:
     """Add a script and print its id, which always refers to this content."""
-    content = text_input.read_script(path)
+    content, name = text_input.read_script(path, MAX_SCRIPT), name or name_of(path)
     with connect() as client:
-        added = client.add_script(name or path.stem.lower(), content, description)
+        added = client.add_script(name, content, description)
     if as_json:
         show_one(asdict(added), as_json=True)
     else:
         typer.echo(added.id)
+
+
+def name_of(path: Path) -> str:
+    """Return a valid name for the script in a file, such as ``no-import-2``. Raises SettingsError."""
+    letters = (one for one in unicodedata.normalize("NFKD", path.stem).casefold() if not unicodedata.combining(one))
+    if name := "-".join(re.findall("[a-z0-9._-]+", "".join(letters))).lstrip("._-"):
+        return name[:MAX_SCRIPT_NAME]
+    raise SettingsError(f"The name of {path} has no Latin letter or digit; name the script with --name.")
 
 
 @app.command("keygen")

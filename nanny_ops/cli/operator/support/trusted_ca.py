@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from nanny_ops.cli.operator.support import private_file
+from nanny_ops.cli.terminal import text_input
 from nanny_ops.client.authority import context
 from nanny_ops.errors import SettingsError, Unreachable
 from nanny_ops.protocol.text import text_file
@@ -48,10 +49,10 @@ def find(environ: Mapping[str, str], url: str) -> str:
 def read(file: Path) -> str:
     """Return a file of certificates in PEM. Raises SettingsError."""
     try:
-        text = text_file.pem(file.read_bytes()).decode("ascii", "ignore")
-    except OSError as error:
+        text = text_file.pem(text_input.read_bytes(file)).decode("ascii", "ignore")
+    except SettingsError as error:
         raise SettingsError(
-            f"The CA file {file} cannot be read: {error.strerror}. "
+            f"The CA file {error.message} "
             "On the control plane it is /etc/nanny-ops/tls/ca.pem; copy it here, or use 'nanny-ops login --trust'."
         ) from error
     if "-----BEGIN CERTIFICATE-----" not in text:

@@ -207,9 +207,9 @@ def _read_calendar(source: str) -> dict[str, str]:
     if "://" in source:
         return {"url": source}
     try:
-        text = text_file.decode_ical(text_input.read_bytes(Path(source)))
+        text = text_file.decode_ical(text_input.read_bytes(Path(source), MAX_CALENDAR))
     except ValidationFailed as error:
         raise SettingsError(f"{source}: {error.message}") from None
-    if not 0 < len(text) <= MAX_CALENDAR:
-        raise SettingsError(f"{source} is empty or larger than 2 MiB; export a calendar with only these events.")
+    if not text:
+        raise SettingsError(f"{source} is empty; export the calendar again.")
     return {"url": text.strip()} if text.startswith(("http://", "https://", "webcal://")) else {"content": text}

@@ -214,6 +214,10 @@ def forbidden(machine: Machine, refusal: str) -> ResultRecord:
 
 def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
     """Return the end after a question expired."""
+    if search.question is not None and search.question.waits_for != "person":
+        why = "the command of --run sent no result, so its terminal has probably gone"
+        action = Advice.of(_again(machine, "--run", "COMMAND"), ", in a terminal that stays open")
+        return _aborted(why, action).adding(status=_last_known(search))
     action = Advice.of(_again(machine, "--ask"), ", and answer each question in that terminal or in the web console")
     why = f'nobody answered the question "{texts.QUESTION}" in time'
     return _aborted(why, action).adding(status=_last_known(search))

@@ -10,13 +10,20 @@ from nanny_ops.control.downgrades.search import failures, texts, waiting
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.protocol.downgrade_run import SearchQuestion, SearchStep, SymptomState, TestResult
+from nanny_ops.protocol.downgrade_run import Answerer, SearchQuestion, SearchStep, SymptomState, TestResult
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.text.clock import stamp
 
 #: How long a question waits for its answer.
 ANSWER_TIME = timedelta(minutes=30)
+#: How long a question and the result of a command may take on their ways.
+DELIVERY_TIME = timedelta(minutes=1)
+_WAITING: dict[Answerer, str] = {
+    "person": "Waiting for your answer.",
+    "command": "Waiting for the command of --run.",
+    "lost_command": "The command of --run has sent no result, so its terminal has probably gone.",
+}
 
 
 class Trials:
@@ -48,8 +55,13 @@ class Trials:
             self.check(f"Test {number}: {state}.")
             return
         expires_at, text = search.testing_since + ANSWER_TIME, texts.question(self._machine.name, state)
-        search.question = SearchQuestion(step=number, text=text, expires_at=stamp(expires_at))
-        run.wait(expires_at, f"Test {number}: {state}. Waiting for your answer.")
+        waits_for: Answerer = "person"
+        until = expires_at
+        if run.spec.run_timeout:
+            lost_at = search.testing_since + timedelta(seconds=run.spec.run_timeout) + DELIVERY_TIME
+            waits_for, until = ("command", lost_at) if run.now < lost_at else ("lost_command", expires_at)
+        search.question = SearchQuestion(step=number, text=text, expires_at=stamp(expires_at), waits_for=waits_for)
+        run.wait(until, f"Test {number}: {state}. {_WAITING[waits_for]}")
 
     def check(self, activity: str) -> None:
         """Place a check. Raises as the draft of an order does."""

@@ -19,6 +19,7 @@ BACKUP_OVERDUE = timedelta(days=2, hours=3)
 UNITS, BACKUP_TIMER = Path("/etc/systemd/system"), "nanny-ops-backup.timer"
 #: No address is asked for a newer version, so only the age of this one can tell.
 OLD_VERSION = timedelta(days=365)
+NOT_STORED = "The control plane cannot store anything, so nothing is patched"
 MAKE_ROOM = (
     "Make room, as with 'journalctl --vacuum-size=50M' there. "
     "Or enlarge its container with 'pct resize VMID rootfs +4G' on the node."
@@ -28,7 +29,13 @@ MAKE_ROOM = (
 def find(tx: Tx, settings: Settings, now: datetime) -> Iterator[Problem]:
     """Yield the problems of the control plane that answers."""
     installed_at = installation_store.first_run(tx, __version__) or now
-    yield from _filling_disk(settings.data_dir)
+    if tx.storage_fault:  # the watch sends this alarm itself, since no announcement can be stored
+        cause = f"The database cannot be written: {tx.storage_fault}. The reports of agents are not stored either."
+        yield Problem(
+            code="not_stored", tone="bad", title=NOT_STORED, cause=cause, advice=MAKE_ROOM, announce_after=None
+        )
+    else:
+        yield from _filling_disk(settings.data_dir)
     if not _is_backup_disabled():
         yield from _missing_backup(settings.backup_dir, installed_at, now)
     if now - installed_at > OLD_VERSION:

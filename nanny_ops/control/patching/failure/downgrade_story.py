@@ -17,7 +17,9 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.patch_report import StaleService
-from nanny_ops.protocol.regression import COUNTED, FAILS
+from nanny_ops.protocol.regression import COUNTED, FAILS, Regression
+from nanny_ops.protocol.text.clock import EPOCH, parse_reported
+from nanny_ops.protocol.text.plural import counted
 
 
 def for_regression(tx: Tx, place: TargetId, named: str, known: KnownRegression) -> Offer:
@@ -36,10 +38,7 @@ def for_regression(tx: Tx, place: TargetId, named: str, known: KnownRegression) 
     if not (is_checked and downgrade_offer.has_failed_since(symptom, done[-1].at)):
         if symptom.signal not in COUNTED:
             return Offer(status=_not_verified(done), actions=[downgrade_offer.verify_step(named)])
-        return Offer(
-            status=f"{_not_verified(done)}, because the failed request or job was not repeated since",
-            actions=[Advice.of("repeat the failed request or job once, and then run ", Action.DRY_RUN(named))],
-        )
+        return _needs_use(symptom, done, named)
     return _in_vain(tx, status, f"the downgrade of {_sources(done)} did not fix the failure", done, named, further)
 
 
@@ -88,6 +87,20 @@ def _restart_and_check(services: Sequence[StaleService], place: TargetId, named:
         downgrade_effect.restart_step(services, place.key, named),
         Advice.of("after the restart, ", downgrade_offer.verify_step(named)),
     ]
+
+
+def _needs_use(symptom: Regression, done: Sequence[Downgraded], named: str) -> Offer:
+    """Return the offer for a failure that only further requests or runs can show to have ended."""
+    why, repeat = "the failed request or job was not repeated since", "repeat the failed request or job once"
+    has_worked = (parse_reported(symptom.worked_at) or EPOCH) > done[-1].at
+    if (missing := symptom.missing_successes) > 1 or (missing and has_worked):
+        times = counted(missing, "more time" if has_worked else "time")
+        why = f"the request also worked between its failures, and so must succeed {times} in a row"
+        repeat = f"repeat the failed request {times}"
+    return Offer(
+        status=f"{_not_verified(done)}, because {why}",
+        actions=[Advice.of(f"{repeat}, and then run ", Action.DRY_RUN(named))],
+    )
 
 
 def _not_verified(done: Sequence[Downgraded]) -> str:

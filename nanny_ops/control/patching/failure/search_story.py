@@ -16,7 +16,14 @@ def while_running(story: Story | None, search: RunningSearch, own: FailureHistor
     temporary = held_text.describe(one for one in own.held if one in search.versions)
     headline = "search for the faulty update is running"
     action = Advice.of("to follow the search, run ", Action.WATCH_TASK(search.id))
-    if search.needs_answer:
+    if search.waits_for == "lost_command":
+        headline = "search for the faulty update gets no result from --run, whose terminal has probably gone"
+        action = Advice.of(
+            "to install all updates again now, run ",
+            Action.CANCEL_TASK(search.id),
+            "; then repeat the search with --run",
+        )
+    elif search.waits_for == "person":
         headline = "search for the faulty update is waiting for your answer"
         action = Advice.of(
             "answer the question on the console page of the search, or in the terminal that started the search"

@@ -14,7 +14,7 @@ from nanny_ops.control.patching.downgrade import PARENT_KIND
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.downgrade import RecentUpdate
-from nanny_ops.protocol.downgrade_run import SearchQuestion
+from nanny_ops.protocol.downgrade_run import Answerer, SearchQuestion
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import parse_reported
@@ -65,7 +65,13 @@ class RunningSearch:
     id: str
     began_at: datetime
     versions: frozenset[Version]
-    needs_answer: bool
+    #: None while no question is open.
+    waits_for: Answerer | None
+
+    @property
+    def needs_answer(self) -> bool:
+        """Return whether it goes on only if the admin acts."""
+        return self.waits_for in ("person", "lost_command")
 
 
 @dataclass(frozen=True)
@@ -129,7 +135,8 @@ def in_progress(tx: Tx, team_id: str) -> dict[TargetId, RunningSearch]:
             if (spec := order.request_as(_Spec)).search:
                 state = order.result_as(_Result).search or _State()
                 versions = frozenset((one.name, one.version) for update in state.candidates for one in update.packages)
-                found[spec.place] = RunningSearch(order.id, order.created_at, versions, state.question is not None)
+                waits_for = state.question.waits_for if state.question else None
+                found[spec.place] = RunningSearch(order.id, order.created_at, versions, waits_for)
         return found
 
     return tx.found(("running searches", team_id), read)

@@ -1,6 +1,7 @@
 """The state of each target before its last patch, kept on the node for the later checks of that patch.
 
-``baseline_transfer.py`` brings it to another node of the cluster.
+A later downgrade has a file of its own, since a run may still check the patch. ``baseline_transfer.py`` brings
+a baseline to another node of the cluster.
 """
 
 import contextlib
@@ -25,6 +26,8 @@ from nanny_ops.protocol.patch_report import Suspect
 FOLDER = "baselines"
 #: Seconds after which the file of a target that was not patched again is removed; a ring may bake for 30 days.
 KEPT = 35 * 86_400
+#: The files of a target, by the ends of their names. A carried baseline must not replace the node's own.
+_PATCH, _DOWNGRADE, _CARRIED = "", ".downgrade", ".carried"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,6 +55,8 @@ class Baseline:
     spared: list[str] = field(default_factory=list)
     #: Whether it came from another node through the control plane, and so may be forged.
     is_carried: bool = False
+    #: Whether its order was a downgrade.
+    is_downgrade: bool = False
     #: The pages that failed now and then just before the patch. A carried one also has all else that the node which
     #: patched has seen come and go by itself; see :func:`unsteady`.
     unsteady: list[tuple[str, str]] = field(default_factory=list)
@@ -68,6 +73,16 @@ class Baseline:
         before = replace(self.before, rows=[*ends, *(row for row in self.before.rows if not row.startswith(tags))])
         return replace(self, before=before)
 
+    def after_downgrade(self, downgrade: "Baseline") -> Self:
+        """Return it without the updates that a downgrade has taken back, and without that task's restarts and errors.
+
+        The state before the patch stays, so a service that the downgrade has not brought back is still missed.
+        """
+        packages = {name: version for name, version in self.packages.items() if name not in downgrade.packages}
+        images = [one for one in self.images if all(one.image != other.image for other in downgrade.images)]
+        renewed = self.with_log_ends(downgrade.last) if downgrade.last else self
+        return replace(renewed, last=downgrade.last, counts=[], packages=packages, images=images)
+
 
 @dataclass(frozen=True)
 class BaselineStore:
@@ -83,17 +98,17 @@ class BaselineStore:
 
     def read(self, vmid: int | None, order_id: str, *, is_carried: bool = False) -> Baseline | None:
         """Return the baseline of a target if it is that of this patch, and can be read."""
-        try:
-            found = msgspec.json.decode(self._path(vmid, is_carried).read_bytes(), type=Baseline)
-        except (OSError, msgspec.DecodeError):
-            return None
-        return found if found.order_id == order_id else None
+        return next(
+            (one for one in self.all_of(vmid) if (one.order_id, one.is_carried) == (order_id, is_carried)), None
+        )
 
     def write(self, vmid: int | None, baseline: Baseline) -> None:
         """Replace the baseline of a target, and remove old ones. Raises OSError."""
-        path = self._path(vmid, baseline.is_carried)
+        path, earlier = self._path(vmid, _kind_of(baseline)), self.all_of(vmid)
         path.parent.mkdir(mode=0o700, exist_ok=True)
         atomic_file.replace(path, msgspec.json.encode(baseline))
+        if all(one.order_id != baseline.order_id for one in earlier):
+            self._supersede(vmid, earlier, baseline)
         oldest = path.stat().st_mtime - KEPT
         for other in path.parent.iterdir():
             with contextlib.suppress(FileNotFoundError):  # the job of another target is at work too
@@ -102,22 +117,32 @@ class BaselineStore:
 
     def forget_last_look(self, vmid: int | None) -> None:
         """Let the next check of a target's patch compare only with the state before that patch."""
-        with contextlib.suppress(OSError, msgspec.DecodeError):
-            found = msgspec.json.decode(self._path(vmid, is_carried=False).read_bytes(), type=Baseline)
-            self.write(vmid, replace(found, last=None))
+        with contextlib.suppress(OSError):
+            for found in (one for one in self.all_of(vmid) if not one.is_carried):
+                self.write(vmid, replace(found, last=None))
 
     def all_of(self, vmid: int | None) -> list[Baseline]:
-        """Return the node's own baseline of a target and the carried one, whatever their patches."""
+        """Return the node's own baselines of a target and the carried one, whatever their patches."""
         found = []
-        for is_carried in (False, True):
+        for kind in (_PATCH, _DOWNGRADE, _CARRIED):
             with contextlib.suppress(OSError, msgspec.DecodeError):
-                found.append(msgspec.json.decode(self._path(vmid, is_carried).read_bytes(), type=Baseline))
+                found.append(msgspec.json.decode(self._path(vmid, kind).read_bytes(), type=Baseline))
         return found
 
-    def _path(self, vmid: int | None, is_carried: bool) -> Path:
-        # A carried one must not replace the node's own.
-        suffix = ".carried.json" if is_carried else ".json"
-        return self.state_dir / self.folder / f"{HOST if vmid is None else vmid}{suffix}"
+    def _supersede(self, vmid: int | None, earlier: list[Baseline], new: Baseline) -> None:
+        """Bring the other baselines of a target in line with a task that has just changed it."""
+        if _kind_of(new) == _PATCH:
+            self._path(vmid, _DOWNGRADE).unlink(missing_ok=True)
+        elif _kind_of(new) == _DOWNGRADE:
+            for one in (one for one in earlier if _kind_of(one) != _DOWNGRADE):
+                self.write(vmid, one.after_downgrade(new))
+
+    def _path(self, vmid: int | None, kind: str) -> Path:
+        return self.state_dir / self.folder / f"{HOST if vmid is None else vmid}{kind}.json"
+
+
+def _kind_of(baseline: Baseline) -> str:
+    return _CARRIED if baseline.is_carried else _DOWNGRADE if baseline.is_downgrade else _PATCH
 
 
 def of_job(context: JobContext) -> Baseline | None:
@@ -127,7 +152,8 @@ def of_job(context: JobContext) -> Baseline | None:
         baseline = msgspec.convert(facts.baseline, Baseline)
         if context.plan.undo is not None:  # it is that of an earlier job, with its images and applications
             return replace(baseline, packages=facts.changed_packages)
-        baseline = replace(baseline, applications=updater_suspects.of_job(facts))
+        is_downgrade = context.plan.downgrade is not None
+        baseline = replace(baseline, applications=updater_suspects.of_job(facts), is_downgrade=is_downgrade)
         return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
     if why := facts.unread_before.get(SERVICES):
         return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[]), unread=why)

@@ -103,6 +103,7 @@ def _to_symptom(found: symptoms.Symptom, everything: Sequence[symptoms.Symptom])
         count_before=Tally(good=before.good, bad=before.bad),
         count_since=Tally(good=since.good, bad=since.bad),
         failures=since.bad,
+        missing_successes=symptoms.missing_successes(since) if found.ability == "request" and since.bad else 0,
         fails_every_request=_fails_every_request(found, everything),
         quote=found.quote,
     )

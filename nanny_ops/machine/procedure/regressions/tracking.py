@@ -132,6 +132,8 @@ def _followed(period: Period, known: Regression, present: Regression | None, see
         known = replace(known, worked_at=present.worked_at)
     if not known.is_open:
         return known
+    if present is not None:
+        known = replace(known, missing_successes=present.missing_successes)
     if present is not None and present.state == FAILS:
         known = replace(known, text=present.text, last_at=present.last_at, count_since=present.count_since)
         failures = present.failures if known.signal in COUNTED else known.failures + 1

@@ -1,11 +1,18 @@
 """Files and lines that a person hands to the command line."""
 
+import io
+import os
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
+from nanny_ops.cli.node.join import step
+from nanny_ops.cli.operator.scripts.script import add as add_script
+from nanny_ops.cli.operator.support import trusted_ca
+from nanny_ops.cli.operator.windows import window
 from nanny_ops.cli.terminal import text_input
 from nanny_ops.errors import SettingsError
 from tests.support.processes import TIME_LIMIT
@@ -96,3 +103,33 @@ def test_a_line_is_taken_as_soon_as_it_is_there() -> None:
         process.stdin.write(b"old\nnew\n")
         process.stdin.flush()  # and it stays open
         assert process.stdout.readline() == b"['old', 'new']\n"
+
+
+def test_a_file_may_reach_its_limit_but_not_exceed_it(tmp_path: Path) -> None:
+    assert text_input.read_bytes(saved(tmp_path, b"x" * 1024), 1024) == b"x" * 1024
+    with pytest.raises(SettingsError, match="limit of 1 KiB"):
+        text_input.read_bytes(saved(tmp_path, b"x" * 1025), 1024)
+
+
+@pytest.mark.parametrize(
+    ("read", "limit"),
+    [
+        (add_script, "1 MiB"),
+        (lambda path: window._read_calendar(str(path)), "2 MiB"),
+        (text_input.read_object, "8 MiB"),
+        (text_input.read_host_keys, "8 MiB"),
+        (trusted_ca.read, "8 MiB"),
+        (step.read, "8 MiB"),
+    ],
+)
+def test_a_huge_file_is_refused_without_being_read(tmp_path: Path, read: Callable[[Path], object], limit: str) -> None:
+    huge = saved(tmp_path, b"")
+    os.truncate(huge, 2**40)  # sparse, and larger than any memory
+    with pytest.raises(SettingsError, match=f"limit of {limit}"):
+        read(huge)
+
+
+def test_a_line_of_standard_input_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "stdin", io.StringIO("x" * (text_input.MAX_INPUT + 1)))
+    with pytest.raises(SettingsError, match="limit of 8 MiB"):
+        text_input.next_line()

@@ -83,6 +83,7 @@ def test_one_name_that_cannot_go_back_refuses_the_request(guest: Guest, name: st
         ([], {}),
         *((["app", name], {}) for name in ("a\0", "a b", "a=")),
         (["app"], {"ask": True}),
+        ([], {"search": True, "run_timeout": 60}),
         ([], {"search": True, "ask": True, "probes": [PORT]}),
         (["app"], {"probes": [PORT, Probe(kind="command", argv=["true"])]}),
     ],

@@ -104,6 +104,23 @@ def test_each_view_says_that_the_holds_of_a_running_search_are_temporary(
         assert f'href="/console/downgrades/{key}"' in console.get(page).text
 
 
+def test_a_search_whose_command_was_killed_says_so_and_offers_the_same_test(admin: Admin) -> None:
+    node = admin.node
+    node.monday("nginx")
+    key = start(node, ask=True, run_timeout=600)
+    assert show(node, key)["question"]["waits_for"] == "command"
+    assert "your answer" not in said("status")
+    node.now += timedelta(minutes=12)
+    assert show(node, key)["question"]["waits_for"] == "lost_command"
+    assert "whose terminal has probably gone" in said("status")
+    answer(node, key, 1, "fails")  # a late result still counts
+    assert show(node, key)["question"]["waits_for"] == "command"
+    node.now += timedelta(minutes=31)
+    reason = show(node, key)["reason"]
+    assert "'nanny-ops patch downgrade web1 --search --run COMMAND'" in reason
+    assert "--ask" not in reason
+
+
 def test_the_guest_links_to_a_search_that_has_changed_nothing_yet(node: Node) -> None:
     node.signal = ""
     node.monday()

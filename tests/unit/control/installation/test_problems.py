@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.cli.operator.server.certificate import CertificateDirectory
 from nanny_ops.control.admin import backup
 from nanny_ops.control.agents.store import agent_store, metrics_store, policy_store
+from nanny_ops.control.db import database
 from nanny_ops.control.installation.checks import agents, certificates, control_plane
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
@@ -121,7 +122,7 @@ def test_an_agent_below_the_minimum_is_announced_at_once_with_its_upgrade(home: 
     home.database.write_now(lambda tx: agent_store.change(tx, home.ids["pve2"], version="0.9.0"))
     problem = home.problems()["agents_outdated"]
     assert "Nothing is scanned or patched on pve2 (0.9.0)" in problem.cause
-    assert "'nanny-ops join'" in problem.advice
+    assert "'nanny-ops join'" in problem.detail
     assert home.later(minutes=1) == ["agents_outdated"]
 
 
@@ -286,6 +287,24 @@ def test_proxmox_token_is_announced_two_weeks_before_it_expires(home: Forgotten)
 
     report(13)
     assert "proxmox_token_expires" in home.later(minutes=1)
-    assert "nanny-ops join" in home.problems()["proxmox_token_expires"].advice
+    assert "nanny-ops join" in home.problems()["proxmox_token_expires"].detail
     report(15)
     assert "proxmox_token_expires" not in home.problems()
+
+
+def test_no_agent_is_called_silent_while_its_reports_cannot_be_stored(
+    home: Forgotten, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def limit_pages(pages: int) -> None:
+        home.database.write_now(lambda tx: tx.connection.exec_driver_sql(f"PRAGMA max_page_count={pages}").all())
+
+    del home.ids["pve2"]
+    script = {"name": "long", "content": "#!/bin/sh\n#" + "x" * 1_000_000}
+    limit_pages(1)
+    assert home.api.post("/api/scripts", json=script).status_code == 503
+    home.now += timedelta(minutes=10)
+    assert list(home.problems()) == ["not_stored"]
+    limit_pages(1_000_000)
+    monkeypatch.setattr(database, "FAULT_SECONDS", 0)
+    home.later()
+    assert list(home.problems()) == ["agent_silent"]

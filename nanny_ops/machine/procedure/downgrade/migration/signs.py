@@ -18,11 +18,12 @@ from nanny_ops.machine.procedure.downgrade.migration.data_files import Folder, L
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health.baseline import FOLDER
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import JobFacts
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol import downgrade, updater
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.patch_report import SavedEvidence, Suspect
+from nanny_ops.protocol.patch_report import SavedEvidence
 
 #: A line that reports a migration. "No migrations to apply" and "migration 12 is missing" do not.
 _LOGGED = re.compile(
@@ -75,15 +76,13 @@ def record(context: JobContext, patch_id: str, stdout: bytes) -> None:
     now = data_files.read(context)
     if now is not None:
         _write(context, context.directory / _BEFORE_DOWNGRADE, _Stored(context.job.job_id, now))
-    likely = downgrade.named(updates, [one.name for one in facts.suspects[:1]]) or updates
-    found = dict.fromkeys((one.source for one in likely), logged(facts.evidence))
+    suspect = facts.suspects[0].name if facts.suspects else ""
+    found = dict.fromkeys(_likely(updates, suspect), logged(facts.evidence))
     for package, sign in printed(stdout).items():
         found |= dict.fromkeys((one.source for one in downgrade.named(updates, [package])), sign)
     for path, before in _before_patch(context).items():
-        if is_of_application(path, before, facts.suspects, updates):
-            continue
         if now is not None and (sign := changes.conversion(path, before, now.get(path, Folder()))):
-            found |= dict.fromkeys(_owners(context, path, before, updates, likely), sign)
+            found |= dict.fromkeys(_owners(facts, path, before, updates, suspect), sign)
     mark(context, patch_id, found)
 
 
@@ -123,11 +122,11 @@ def folders_of(context: JobContext, updates: Sequence[RecentUpdate]) -> Listing 
     listing = _read(context.directory / _BEFORE_DOWNGRADE, context.job.job_id)
     if listing is None:
         return None
-    known = {
-        path: one for path, one in _before_patch(context).items() if one.programs
-    }  # a crashed program is in no list
+    facts = context.journal.facts
+    # A crashed program is in no list.
+    known = {path: one for path, one in _before_patch(context).items() if one.programs}
     named = {path: replace(one, programs=known.get(path, one).programs) for path, one in listing.items()}
-    return {path: one for path, one in named.items() if one.files and _owners(context, path, one, updates, updates)}
+    return {path: one for path, one in named.items() if one.files and _owners(facts, path, one, updates)}
 
 
 def after_downgrade(context: JobContext, updates: Sequence[RecentUpdate]) -> Comparison:
@@ -144,7 +143,7 @@ def after_downgrade(context: JobContext, updates: Sequence[RecentUpdate]) -> Com
         compared=sum(one.compared for one in found.values()),
         smaller=[name for one in found.values() for name in one.smaller],
         destroyed=[name for one in found.values() for name in one.destroyed],
-        owners=[source for path in harmed for source in _owners(context, path, folders[path], updates, updates)],
+        owners=[source for path in harmed for source in _owners(context.journal.facts, path, folders[path], updates)],
     )
 
 
@@ -164,29 +163,27 @@ def _words(path: str, folder: Folder) -> list[str]:
     return [PurePosixPath(path).name, *(name for name in folder.programs if not _INTERPRETER.match(_stem(name)))]
 
 
-def is_of_application(path: str, folder: Folder, suspects: Sequence[Suspect], updates: Sequence[RecentUpdate]) -> bool:
-    """Return whether a folder has the name of a suspected application, whose updater is no package to downgrade."""
-    own = updater.as_package(PurePosixPath(path).name)
-    return any(one.name == own for one in suspects) and not namesakes(path, folder, updates)
-
-
 def _owners(
-    context: JobContext, path: str, folder: Folder, updates: Sequence[RecentUpdate], likely: Sequence[RecentUpdate]
+    facts: JobFacts, path: str, folder: Folder, updates: Sequence[RecentUpdate], suspect: str = ""
 ) -> list[str]:
-    """Return the sources whose data a folder may hold: by its name and its programs, or else the ``likely`` ones.
+    """Return the sources whose data a folder may hold: by its name and its programs, or else the likely ones.
 
     Those are blamed for the folder of a failed service, and for one outside /var/lib, whose name an admin has chosen.
+    No package is likely if the main ``suspect`` is an application, and the folder and all its programs have its name.
     """
     if found := namesakes(path, folder, updates):
         return found
-    facts = context.journal.facts
+    words = _words(path, folder)
+    if all(updater.as_package(word) == suspect for word in words):
+        return []
     evidence = facts.breakdown.evidence if facts.breakdown else facts.evidence
     failed = [item.subject for item in evidence if item.kind == "status"]
-    return (
-        [one.source for one in likely]
-        if _are_alike(failed, _words(path, folder)) or not path.startswith("/var/lib/")
-        else []
-    )
+    return _likely(updates, suspect) if _are_alike(failed, words) or not path.startswith("/var/lib/") else []
+
+
+def _likely(updates: Sequence[RecentUpdate], suspect: str) -> list[str]:
+    """Return the source of the main suspect, or all sources if that is none of the updates."""
+    return [one.source for one in downgrade.named(updates, [suspect]) or updates]
 
 
 def _are_alike(names: Sequence[str], others: Sequence[str]) -> bool:

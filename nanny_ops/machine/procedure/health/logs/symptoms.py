@@ -130,8 +130,13 @@ def _has_ended(events: Events, time: int) -> bool:
     if events.signal in ("process", "error_line"):
         return time - counts.last_bad > QUIET
     if events.signal == "request" and counts.between:
-        return counts.recovered >= min(LONG_RECOVERY, 1 + 2 * counts.between)
+        return not missing_successes(counts)
     return not counts.streak
+
+
+def missing_successes(requests: Counts) -> int:
+    """Return how many more requests must succeed in a row to end their failures."""
+    return max(0, min(LONG_RECOVERY, 1 + 2 * requests.between) - requests.recovered)
 
 
 def _is_doubtful(events: Events, reading: Reading) -> bool:

@@ -10,7 +10,6 @@ import pytest
 
 from nanny_ops.machine.procedure.downgrade.migration import data_files, signs
 from nanny_ops.machine.procedure.target_query import QueryResult
-from nanny_ops.protocol.patch_report import Suspect
 from tests.support.shells import SHELLS, path_for
 
 pytestmark = [pytest.mark.safeguard, pytest.mark.process]
@@ -68,9 +67,3 @@ def test_the_list_has_the_data_of_services_and_what_tells_its_format(tmp_path: P
 )
 def test_a_migration_that_an_installation_reports_is_that_of_its_package(step: str) -> None:
     assert list(signs.printed(f"{step}\nMigrating the database\n".encode())) == ["shop-db"]
-
-
-@pytest.mark.parametrize(("path", "is_its_own"), [("/opt/notes", True), ("/opt/shop", False), ("/srv/notes2", False)])
-def test_the_folder_of_a_suspected_application_is_no_sign_against_packages(path: str, is_its_own: bool) -> None:
-    suspects = [Suspect(name="app:notes", version="2", why="updater")]
-    assert signs.is_of_application(path, data_files.Folder(), suspects, []) is is_its_own

@@ -4,7 +4,7 @@ import base64
 import json
 import zlib
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 
 import pytest
@@ -16,9 +16,11 @@ from nanny_ops.machine.procedure.health import baseline_transfer
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.watcher import Watcher
 from nanny_ops.machine.procedure.network_probe import Checked
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.before_patch import MAX_BASELINE
+from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.probe import Probe
@@ -70,12 +72,25 @@ class Node:
         workflow.run()
         return baseline_transfer.for_result(workflow.context)
 
-    def check(self, packed: str, *, after_rollback: bool = False, **rights: bool) -> PatchReport:
+    def later_task(self, order_id: str, look: Look, downgrade: Downgrade | None) -> None:
+        """Store the baseline of a further task that ends with a look, as the watch of that task does."""
+        (self.play.job_dir / "journal.ndjson").unlink(missing_ok=True)
+        self.play.plan = Plan(probes=PROBES, downgrade=downgrade)
+        context = self.play.context()
+        context = replace(context, job=replace(context.job, job_id=order_id))
+        context.remember(baseline=asdict(Baseline(order_id=order_id, before=self.look)))
+        self.look = look
+        watcher = Watcher(context, "after")
+        assert watcher.follow(context.wait)
+
+    def check(
+        self, packed: str, *, after_rollback: bool = False, verifies: str = "op-1", **rights: bool
+    ) -> PatchReport:
         (self.play.job_dir / "journal.ndjson").unlink(missing_ok=True)
         carried = CarriedBaseline(packed=packed, **rights) if packed else None
         self.play.dry_run = True
         self.play.plan = Plan(
-            probes=PROBES, dry_run_probes=True, verifies="op-1", carried=carried, after_rollback=after_rollback
+            probes=PROBES, dry_run_probes=True, verifies=verifies, carried=carried, after_rollback=after_rollback
         )
         workflow = self.play.workflow()
         return workflow.report(workflow.run())
@@ -140,6 +155,32 @@ def test_the_own_baseline_of_a_node_wins(tmp_path: Path) -> None:
     node = Node(tmp_path, guest(boot="a"))
     node.patch()
     assert node.check(packed_with(guest(boot="a", port="tcp/25"))).watch.result == "healthy"
+
+
+@pytest.mark.parametrize("downgrades", [1, 2])
+def test_a_patch_is_still_checked_after_downgrades_that_restarted_its_service(tmp_path: Path, downgrades: int) -> None:
+    node = Node(tmp_path, guest(boot="a"), is_in_cluster=False)
+    node.patch()
+    for number in range(downgrades):
+        node.later_task(f"down-{number}", guest(boot="a", pid=6 + number), Downgrade(packages=["app"]))
+    for order_id in ("op-1", f"down-{downgrades - 1}"):
+        report = node.check("", verifies=order_id)
+        assert (report.watch.result, report.service_changes) == ("healthy", [])
+
+
+def test_a_service_that_a_downgrade_has_not_brought_back_is_still_lost(tmp_path: Path) -> None:
+    node = Node(tmp_path, guest(boot="a"), is_in_cluster=False)
+    node.patch()
+    node.look = guest(boot="a", is_up=False)
+    node.later_task("down", node.look, Downgrade(packages=["app"]))
+    assert [change.name for change in node.check("").losses()] == ["app.service"]
+
+
+def test_a_further_patch_replaces_the_baseline_of_a_downgrade(tmp_path: Path) -> None:
+    node = Node(tmp_path, guest(boot="a"), is_in_cluster=False)
+    node.later_task("down", node.look, Downgrade(packages=["app"]))
+    node.later_task("op-2", node.look, None)
+    assert [node.check("", verifies=key).watch.result for key in ("down", "op-2")] == ["unknown", "healthy"]
 
 
 def test_a_check_without_a_baseline_is_unknown_although_another_probe_passes(tmp_path: Path) -> None:

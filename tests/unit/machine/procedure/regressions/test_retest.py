@@ -58,7 +58,8 @@ class Searched(Guest):
         since = []
         for one in found.since:
             between = sum(works for time, works in runs if one.counts.first_bad < time < one.counts.last_bad)
-            since.append(replace(one, counts=replace(one.counts, between=between)))
+            recovered = sum(works for time, works in runs if 0 < one.counts.last_bad < time)
+            since.append(replace(one, counts=replace(one.counts, between=between, recovered=recovered)))
         return replace(found, since=since, unread=self.unread, courses=courses)
 
     def serve(self, _context: object, checks: list[NetworkCheck]) -> list[Checked]:
@@ -209,3 +210,23 @@ def test_a_request_that_the_node_cannot_reproduce_waits_for_a_client(searched: S
 def test_only_a_plain_get_that_has_worked_before_is_repeated(subject: str, successes: int, path: str | None) -> None:
     symptom = Regression(key="", signal="request", subject=subject, count_before=Tally(good=successes))
     assert replay.path_of(symptom) == path
+
+
+def test_the_announced_number_of_successes_ends_a_request_that_has_also_worked_during_a_search(
+    searched: Searched,
+) -> None:
+    def checked() -> tuple[str, int]:
+        found = next(one for one in searched.after(1).check().regressions if one.key == searched.key)
+        return found.state, found.missing_successes
+
+    fail(searched, "request")
+    for uses in ([True] * 4, [False] * 3):
+        searched.step()
+        searched.use(*uses)
+    searched.check()
+    searched.step()
+    assert checked() == (UNUSED, 9)
+    searched.use(*[True] * 8)
+    assert checked() == (UNUSED, 1)
+    searched.use(True)
+    assert checked() == (ENDED, 0)
