@@ -77,7 +77,7 @@ SHARDS = (
         files=(
             *_tests("machines", "profile", "followed_faults", "diagnose_scenarios", "public_problem"),
             *_tests("integration", "backlog", "each_reading_lost"),
-            *_tests("e2e", "own_assistant", "investigation_peers"),
+            *_tests("e2e", "own_assistant", "proxied_site"),
         ),
     ),
     Shard("upgrades", files=_tests("machines", "upgrade", "new_address", "lost_container"), processes=4),

@@ -1,4 +1,4 @@
-"""A 502 of nginx in one real container, whose backend is in a container of another node, with another agent."""
+"""nginx in one real container, whose backend is in a container of another node, with another agent."""
 
 import contextlib
 import os
@@ -29,11 +29,18 @@ http.server.HTTPServer(("", 8080), http.server.SimpleHTTPRequestHandler).serve_f
 """
 NGINX = f"""error_log /var/log/nginx/error.log;
 events {{}}
-http {{ server {{ listen 80; location / {{ proxy_pass http://{BACKEND}:8080; }} }} }}
+http {{
+    access_log /var/log/nginx/access.log;
+    server {{
+        listen 80;
+        location / {{ proxy_pass http://{BACKEND}:8080; }}
+        location /wiki/ {{ if (-f /etc/wiki-is-broken) {{ return 500; }} return 200 wiki; }}
+    }}
+}}
 """
-STATUS = """import http.client
+STATUS = """import http.client, sys
 connection = http.client.HTTPConnection("127.0.0.1")
-connection.request("GET", "/")
+connection.request("GET", sys.argv[1])
 print(connection.getresponse().status)
 """
 
@@ -92,16 +99,17 @@ def site(lab: Lab, tmp_path: Path) -> Iterator[Site]:
         yield site
 
 
+def status(site: Site, path: str = "/") -> bytes:
+    return site.inside(site.post.vmid, "python3", "-c", STATUS, path, check=False).stdout.strip()
+
+
 def test_a_502_is_traced_to_the_failed_service_in_the_other_guest(site: Site) -> None:
     web, backend = (post.vmid for post in site.posts)
 
-    def status() -> bytes:
-        return site.inside(web, "python3", "-c", STATUS, check=False).stdout.strip()
-
-    until(lambda: status() == b"200", "the shop")
+    until(lambda: status(site) == b"200", "the shop")
     site.inside(backend, "sh", "-c", "rm /etc/shop.conf; systemctl restart shop")
     until(lambda: site.inside(backend, "systemctl", "is-failed", "shop", check=False).exit_code == 0, "the failure")
-    assert [status(), status()] == [b"502", b"502"]
+    assert [status(site), status(site)] == [b"502", b"502"]
 
     body = {"agent_id": site.post.agent.id, "vmid": web, "issue": "Why does the shop return 502?"}
     answer = site.operator.post("/api/investigations", json=body)
@@ -118,3 +126,13 @@ def test_a_502_is_traced_to_the_failed_service_in_the_other_guest(site: Site) ->
     assert (peer["name"], peer["endpoint"]) == (name, {"host": BACKEND, "port": 8080})
     assert read(peer["investigation_id"])["agent_id"] == site.posts[1].agent.id
     assert found["actions"] == []
+
+
+def test_a_patch_that_breaks_a_frequent_path_leaves_the_guest_degraded(site: Site) -> None:
+    until(lambda: status(site) == b"200", "the shop")
+    assert [status(site, "/wiki/") for _ in range(3)] == [b"200"] * 3
+    script = site.upload("#!/bin/sh\ntouch /etc/wiki-is-broken\n")
+    order = site.order(script_id=script, probes=[{"kind": "services"}], undo_losses=True)
+    watch = site.wait_for(order, deadline=400)["report"]["watch"]
+    assert watch["result"] == "degraded", watch
+    assert "/wiki/ gave status 200 and now gives status 500" in watch["reason"]
