@@ -57,7 +57,9 @@ async def of_versions(site: AttendedGuest) -> list[Claim]:
         Claim("patch status", status["state"], state),
         Claim("patch status, updates", _known(status["pending"]), len(pending)),
         Claim("patch status, security updates", _known(status["security"]), pending.count(LIBRARY)),
-        Claim("patch status, reboot", status["restart_required"], guest.booted_with[INIT] != guest.packages[INIT]),
+        Claim(
+            "patch status, reboot", _known(status["restart_required"]), guest.booted_with[INIT] != guest.packages[INIT]
+        ),
         Claim("list of guests", listed["upkeep"]["state"], state),
         Claim("metrics", gauges["nanny_updates_state"].labels["state"], state),
         Claim(

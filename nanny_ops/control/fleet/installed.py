@@ -100,6 +100,7 @@ def make_obsolete(tx: Tx, scope: str, target: str, changed_at: datetime) -> None
     marks: dict[str, Any] = {KEY: {**kept.body[KEY], OBSOLETE: True}} if kept.body.get(KEY) else {}
     if kept.looked_at is not None and not kept.is_inconclusive:
         kept = replace(kept, trouble=UNREAD, trouble_outcome=SET_BACK)
+        marks |= {"reboot_required": None, "reboot_why": [], "services": []}
     patch_status_store.put(tx, replace(kept, body={**kept.body, **marks, CHECK_DUE: True}))
 
 

@@ -37,10 +37,12 @@ def find(
     updates = defaultdict[str, set[str]](set)
     names = defaultdict[str, set[str]](set, {key: set(state.fixes) for key, state in states.items() if state.fixes})
     unheld = defaultdict[str, set[str]](set, {key: set(some) for key, some in names.items()})
+    listed = set[tuple[str, str]]()  # an update that has both kinds of hold counts once
     for suspect in held_suspects.of_teams(tx, teams):
         for machine in filter(None, map(machines.by_place.get, suspect.targets)):
             updates[held_versions.describe([(suspect.package, suspect.version)])].add(machine.id)
             names[machine.id].add(suspect.package)
+            listed.add((machine.id, suspect.package))
             unheld[machine.id].discard(suspect.package)
     fixes = defaultdict[str, set[str]](set)
     pinned = defaultdict[str, set[str]](set)
@@ -48,9 +50,10 @@ def find(
         fixes[key].update(chosen.security)
         unheld[key].difference_update(chosen.security, chosen.overdue)
         if key in machines.by_id and key not in unpatched:
-            for name in (*chosen.security, *chosen.overdue, *chosen.others):
+            own = [name for name in (*chosen.security, *chosen.overdue, *chosen.others) if (key, name) not in listed]
+            for name in own:
                 updates[name].add(key)
-            for name in chosen.pinned:
+            for name in chosen.pinned.intersection(own):
                 pinned[name].add(key)
     targets = {one.target if one.vmid else "host" for one in machines.by_id.values() if one.id in names}
     wanted = package_store.PackageFilter(pending=True, security=True, targets=targets)

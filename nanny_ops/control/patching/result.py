@@ -34,6 +34,7 @@ from nanny_ops.control.patching.failure import (
     pinning,
     recent_updates,
     search_step,
+    undone_downgrade,
     undone_patch,
     unverified_downgrades,
     withholding,
@@ -258,6 +259,9 @@ def _remember(
     place = status_update.place(tx, ended)
     held = withholding.reasons(tx, ended.team_id, place) if ended.spec.mode == "dry-run" else {}
     status_update.remember(tx, ended, report, now, is_complete=is_complete, held=held)
+    # Not on a node, which keeps a faulty kernel installed and pins the earlier one.
+    if ended.vmid and is_complete and ended.spec.mode == "dry-run" and report and report.installed is not None:
+        undone_downgrade.after_check(tx, place, ended.started_at or ended.created_at)
     recent_updates.remember_restarts(tx, ended)
     recent_updates.remember(tx, ended, report, now)
     if ended.spec.mode == "apply":

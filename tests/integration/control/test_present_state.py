@@ -18,6 +18,7 @@ from tests.fakes.night.acts import Act, Verb
 from tests.fakes.night.guest import INIT, LIBRARY
 
 PACKAGES = (LIBRARY, f"{NAME}-server", INIT)
+SLOW = pytest.mark.repeat
 
 
 class Step(NamedTuple):
@@ -47,7 +48,7 @@ async def roll_back(site: AttendedGuest, choice: int) -> None:
 
 
 async def roll_back_in_proxmox(site: AttendedGuest, _choice: int) -> None:
-    """The product cannot know of it before the node's next reading of Proxmox VE, for which this waits."""
+    """Roll back to the newest snapshot, and wait until the node has read Proxmox VE and so can know of it."""
     await site.night.admin.spend_day((Act(Verb.ROLL_BACK, NAME),))
 
 
@@ -113,10 +114,14 @@ def steps_of(*texts: str) -> list[Step]:
 @pytest.mark.parametrize(
     "steps",
     [
-        ("patch", "roll_back", "release", "patch"),
-        ("patch", "downgrade", "roll_back", "patch"),
-        ("hold", "patch_without_reboot", "reboot", "release", "patch", "roll_back_in_proxmox"),
-        ("patch", "publish", "patch", "roll_back 1", "roll_back"),
+        ("patch", "roll_back", "hold", "release", "patch"),
+        ("patch", "downgrade", "roll_back"),
+        ("patch", "downgrade", "roll_back_in_proxmox"),
+        pytest.param(
+            ("hold", "patch_without_reboot", "reboot", "release", "patch", "roll_back_in_proxmox"), marks=SLOW
+        ),
+        pytest.param(("patch", "publish", "patch", "roll_back 1", "roll_back"), marks=SLOW),
+        pytest.param(("patch", "downgrade 2", "roll_back_in_proxmox"), marks=SLOW),
     ],
     ids=", ".join,
 )
@@ -124,7 +129,8 @@ def test_each_view_agrees_with_the_guest_after_the_steps_of_an_admin(steps: tupl
     check(steps_of(*steps))
 
 
-@settings(max_examples=8)
+@SLOW
+@settings(max_examples=15)
 @given(st.lists(STEPS, min_size=3, max_size=7))
 def test_each_view_agrees_with_the_guest_after_any_steps(steps: list[Step]) -> None:
     check([Step("patch"), *steps])

@@ -171,6 +171,8 @@ def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
         if target in view.upkeep
         and (place := (view.upkeep[target].kept.scope, view.upkeep[target].kept.target)) in lists
     }
+    # The results of earlier tasks stand in only for a target that has never listed its packages.
+    found |= {target: [] for target in targets if target not in sets and _has_listed(view, target)}
     installed = _installed(view, set(sets.values()), args.packages)
     for target, key in sets.items():
         reported = {package.name: package for package in found[target]}
@@ -193,6 +195,10 @@ def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
         unknown=refs(unknown),
         sources=[INSTALLED],
     )
+
+
+def _has_listed(view: FleetView, target: Target) -> bool:
+    return target in view.upkeep and fleet_installed.KEY in view.upkeep[target].kept.body
 
 
 def _installed(view: FleetView, sets: Collection[str], software: Collection[str]) -> dict[str, set[tuple[str, str]]]:
@@ -241,6 +247,7 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
 
 def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResult:
     found = packages_of(view, args.machines(view), args.packages)
+    found |= {target: [] for target in found if target in view.upkeep and view.upkeep[target].kept.is_set_back}
     unmarked = {target for target, packages in found.items() if any(item.security is None for item in packages)}
     pending = {target: len(packages) for target, packages in found.items()}
     if security:

@@ -71,9 +71,14 @@ class PatchStatus:
         return [Caution(**stored) for stored in self.body.get(CAUTIONS, ())]
 
     @property
+    def is_set_back(self) -> bool:
+        """Return whether a rollback or restore in Proxmox VE has followed its last check."""
+        return self.trouble_outcome == SET_BACK
+
+    @property
     def is_read(self) -> bool:
         """Return whether all its packages were checked, and no rollback or restore has followed."""
-        return self.looked_at is not None and self.trouble_outcome != SET_BACK
+        return self.looked_at is not None and not self.is_set_back
 
     @property
     def is_inconclusive(self) -> bool:

@@ -2,12 +2,15 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching.failure import failure_history, recent_updates
+from nanny_ops.control.patching.failure import failure_history, recent_updates, searches
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.regression import FAILS, SuspectedUpdate
@@ -15,9 +18,27 @@ from nanny_ops.protocol.regression import FAILS, SuspectedUpdate
 
 def after_rollback(tx: Tx, place: TargetId, updates: Sequence[RecentUpdate]) -> None:
     """End the target's holds of the versions that are back, and reopen their failures until a check ends them."""
-    if not updates or (status := patch_status_store.find(tx, *place)) is None:
+    if updates and (status := patch_status_store.find(tx, *place)) is not None:
+        _bring_back(tx, status, set(recent_updates.versions_of(*updates)), updates)
+
+
+def after_check(tx: Tx, place: TargetId, started_at: datetime) -> None:
+    """Do the same for the undone versions that a check has found installed, as after a rollback in Proxmox VE."""
+    status = patch_status_store.find(tx, *place)
+    own = failure_history.at(tx, place)
+    is_late = started_at < own.undone_at  # it has seen the target before the versions were undone
+    if status is None or not own.undone or is_late or place in searches.running(tx, status.team_id):
         return
-    versions, own = set(recent_updates.versions_of(*updates)), failure_history.at(tx, place)
+    found = recent_updates.inventory(tx, status)
+    present = {(one.name, one.version) for one in found.packages} if found else set()
+    if back := {version for version in own.undone if (bare_name(version[0]), version[1]) in present}:
+        downgraded = [one.update for one in recent_updates.record_of(status).downgraded]
+        _bring_back(tx, status, back, [one for one in downgraded if back.issuperset(recent_updates.versions_of(one))])
+
+
+def _bring_back(tx: Tx, status: PatchStatus, versions: set[Version], updates: Sequence[RecentUpdate]) -> None:
+    place = TargetId(status.scope, status.target)
+    own = failure_history.at(tx, place)
     regressions = [one if versions.isdisjoint(one.likely) else _reopened(one, versions) for one in own.regressions]
     table = own.versions.not_undone(versions)
     # The evidence stays, so that other targets still skip these versions.

@@ -189,8 +189,8 @@ def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> N
 
 def test_a_rollback_warns_that_it_undoes_a_downgrade(node: Node) -> None:
     def warnings(since: datetime) -> str:
-        guest = SimpleNamespace(scope=scope, kind="lxc", vmid=vmid)
-        return " ".join(node.write(lambda tx: list(rollback._undone_downgrades(tx, guest, since, node.now))))
+        row = SimpleNamespace(scope=scope, target=f"lxc:{vmid}", made_at=since)
+        return " ".join(node.write(lambda tx: rollback._undoing(tx, row, node.now)).warnings)
 
     node.patch()
     (snapshot,) = node.http.get("/api/snapshots").json()["items"]

@@ -161,7 +161,7 @@ def test_the_advised_command_releases_an_undone_version_on_one_guest_and_no_othe
     cli("hold", "add", "libssl", "--guest", "wiki", "--reason", "Mine.")
     assert "hold remove 'libssl 2' --guest " in cli("hold", "list").stderr
     (advised,) = re.findall("nanny-ops (hold remove '[^']+' --guest wiki)", sim.morning_report())
-    assert "run: nanny-ops hold remove 'libssl 2' --guest shop" in cli(*shlex.split(advised)).stderr
+    assert re.findall("still held for (.*?) by", cli(*shlex.split(advised)).stderr) == ["wiki"]
     left = fleet.get(f"{HOLDS}?suspects=true&active=true").json()["items"]
     assert [(item["version"], item["applies_to"]) for item in left] == [("2", "shop"), ("", "wiki")]
 
