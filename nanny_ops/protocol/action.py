@@ -69,6 +69,8 @@ class Action(Enum):
     PATCH_NODES = "node patch {}"
     PATCH_WITH_OPTIONS = "patch {} ..."
     REBOOT = "reboot {}"
+    #: The options select the downgraded updates, and release their holds.
+    REINSTALL = "patch {} {} ..."
     RELEASE_HOLD = "hold remove ..."
     RELEASE_TARGET = "patch release {}"
     REMOVE_SCHEDULE = "schedule remove {}"

@@ -66,6 +66,7 @@ BUTTONS: dict[Action, Button] = {
     Action.PATCH: Button("Patch…", _GUEST + "patch", "operator"),
     Action.PATCH_NODES: Button("Plan a maintenance…", "new-maintenance", "operator"),
     Action.REBOOT: Button("Reboot…", _GUEST + "actions", "operator"),
+    Action.REINSTALL: Button("Install again…", _GUEST + "patch", "operator"),
     Action.RELEASE_HOLD: Button("Release…", "holds", "operator"),
     Action.REMOVE_SCHEDULE: Button("Delete…", "schedules/{}", "operator"),
     Action.RESUME_MAINTENANCE: Button("Resume…", "maintenances/{}", "operator"),

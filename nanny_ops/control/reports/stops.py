@@ -109,7 +109,7 @@ def _state(subject: Subject) -> tuple[str, str]:
     return (run.state, run.reason) if run and run.state in STOPS else (subject.state, "")
 
 
-def _nodes(subject: Subject) -> Sequence[MaintenanceNode]:
+def _nodes(subject: Subject) -> list[MaintenanceNode]:
     parent = subject.parent
     return maintenance_store.progress_of(parent).nodes if parent and parent.kind == "maintenance" else []
 

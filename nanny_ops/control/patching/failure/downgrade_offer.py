@@ -95,7 +95,8 @@ def reinstall_action(named: str, updates: Sequence[RecentUpdate], *options: str,
     removal = [] if all(one.is_upgrade for one in packages) else ["--dist-upgrade"]
     choice = ["--images"] if any(is_image(one.name) for one in packages) else ["--only", names]
     exclusion = overriding(is_excluded=is_excluded)
-    return Action.PATCH_WITH_OPTIONS(named, *removal, *choice, "--include-held", names, *exclusion, *options)
+    action = Action.PATCH_WITH_OPTIONS if options else Action.REINSTALL  # no form has the further options
+    return action(named, *removal, *choice, "--include-held", names, *exclusion, *options)
 
 
 def is_plain_name(name: str) -> bool:

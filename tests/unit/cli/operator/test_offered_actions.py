@@ -28,6 +28,7 @@ ARGUMENTS = {
         "101 --dist-upgrade --only a,b --include-held a,b --ignore-exclusion --repair",
         "101 --images --exclude 'lib*' --protect none",
     ],
+    Action.REINSTALL: ["101 --dist-upgrade --only a,b --include-held a,b", "101 --images --include-held a"],
     Action.RELEASE_HOLD: ["'shop 2.4.0' 'lib 1' --guest 101", "'shop 2.4.0' --host pve1"],
     Action.REPAIR: ["101", "101 --ignore-exclusion"],
     Action.RESTART_SERVICE: ["101 unit=shop.service"],
