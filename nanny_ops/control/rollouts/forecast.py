@@ -97,10 +97,12 @@ class Planner:
         patching = patching if has_history else self._estimates.patch(place) + policy.bake_seconds
         rebooting = 0 if self._terms.reboot == "never" else self._estimates.reboot(place)
         outlook = self._forecast.of(machine)
-        warnings = list(outlook.warnings)
+        warnings, cautions = list(outlook.warnings), list[str]()
         if policy.mode == "apply":
             warnings += self._gate.warnings(machine, self._start, reboots=reboot != "no")
             warnings.append(self._warning(machine, reboots=reboot != "no"))
+            cautions += [*self._as_storage_server(machine), *self._return(machine)]
+            cautions += _cautions(known, packages or [], policy)
         images = self._images(machine, known) if policy.update_images and policy.mode == "apply" else []
         planned = PlannedTarget(
             target=machine.target,
@@ -123,13 +125,7 @@ class Planner:
             has_regression=self._suspects.of(place).regression is not None,
             has_failure=self._suspects.of(place).first_symptom is not None,
             is_left_out=policy.mode == "apply" and bool(self._gate.refusal(machine)),
-            cautions=[
-                *self._as_storage_server(machine),
-                *self._return(machine),
-                *_cautions(known, packages or [], policy),
-            ]
-            if policy.mode == "apply"
-            else [],
+            cautions=cautions,
             lacks=self._lacks(machine),
             images=images,
             applications=self._applications(machine, known, outlook),

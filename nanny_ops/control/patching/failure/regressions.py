@@ -144,7 +144,7 @@ def _followed(
         symptom=symptom,
         found_at=now,
         last_seen_at=now,
-        update_count=patch and patch.result_as(PatchSummary).package_count,
+        update_count=patch.result_as(PatchSummary).package_count if patch else None,
         is_from_schedule=check.created_by == order_store.UNLISTED,
     )
     if earlier is None:
