@@ -408,6 +408,12 @@ def test_forms_neither_repeat_nor_lose_an_entry(demo: Demo, page: Page) -> None:
     assert http.delete("/api/windows/kept").is_success
 
 
+def test_the_demo_shows_a_join_command(page: Page) -> None:
+    page.goto("/console/join")
+    press(page, "Show the join command")
+    expect(page.locator("#join-line")).to_contain_text("/api/join/script")
+
+
 def test_a_colleague_sees_a_changed_setting(demo: Demo, page: Page, open_console: OpenConsole) -> None:
     colleague = open_console(demo.stage.url, EMAIL, demo.stage.password)
     limit = "Patches at a time per node"

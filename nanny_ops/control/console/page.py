@@ -171,7 +171,7 @@ async def _refuse(request: Request, error: NannyError) -> Response:
         request.state.refused = FormState(await request.form(), error)
         return _FormRedisplay(request.state.origin)
     if person is not None and isinstance(error, ValidationFailed) and _is_filtered_page(request):
-        request.state.refused = FormState(FormData(request.query_params.multi_items()), error, is_filter=True)
+        request.state.refused = FormState(FormData([*request.query_params.multi_items()]), error, is_filter=True)
         return _FormRedisplay(quote(request.scope["path"]))
     status = getattr(error, "operator_status", error.status)
     heading = HEADINGS.get(status) or HTTPStatus(status).phrase.capitalize()

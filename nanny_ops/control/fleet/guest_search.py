@@ -80,7 +80,7 @@ class GuestQuery:
     status: str = ""
     updates: Updates = ""
     sort: Literal["", "name", "node", "status", "updates", "patched"] = ""
-    reverse: bool = False
+    reverse: Literal["", "true"] = ""
     group: Literal["", "node"] = ""
 
     @property

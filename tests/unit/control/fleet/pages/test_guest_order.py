@@ -29,4 +29,6 @@ def test_a_column_sorts_and_then_reverses(fleet: TestClient, console: TestClient
     second = link(first, "Last patch")
     assert names(second) == ["a", "b", "c"]
     assert link(second, "Last patch") == first
+    assert 'aria-sort="descending"' in console.get(second).text
+    assert names("/console/guests?q=&sort=&reverse=") == ["a", "b", "c"]  # as a form sends it without JavaScript
     assert names(link(link(second, "Name"), "Name")) == ["c", "b", "a"]
