@@ -67,6 +67,7 @@ class Action(Enum):
     LIST_UPDATES = "updates"
     PATCH = "patch {}"
     PATCH_NODES = "node patch {}"
+    PATCH_NODES_WITH_TRIAL = "node patch {} --kernel-trial"
     PATCH_WITH_OPTIONS = "patch {} ..."
     REBOOT = "reboot {}"
     #: The options select the downgraded updates, and release their holds.

@@ -19,7 +19,7 @@ _NO_DOWNGRADE: dict[str, str] = {
     Reason.NOT_RUNNING: "no downgrade was possible, because the guest was not running",
     Reason.MIGRATED: "a downgrade is unsafe, because an update may have migrated data",
     Reason.NO_DOWNGRADE: "none of the updates could be downgraded safely",
-    Reason.INEFFECTIVE: "the failure persisted after a downgrade of all updates that allow one",
+    Reason.INEFFECTIVE: "the failure persisted after all updates that can be downgraded were downgraded",
 }
 _NO_ROLLBACK: dict[str, str] = {
     Reason.IN_DOUBT: "the health check after a downgrade had no result",

@@ -281,7 +281,10 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "status",
         "the new kernel failed its trial boot",
         "keep the pin until a newer kernel is available",
-        f"to try a kernel again, run `{UNPIN}` on the node, and start a maintenance with `--kernel-trial`",
+        Advice.of(
+            f"to try a newer kernel, remove the pin with `{UNPIN}` on the node, and plan another trial boot with ",
+            Action.PATCH_NODES_WITH_TRIAL("NODE"),
+        ),
     ),
     "kernel_not_tried": _code(
         "failed",

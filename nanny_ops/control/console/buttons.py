@@ -65,6 +65,7 @@ BUTTONS: dict[Action, Button] = {
     Action.LIST_UPDATES: Button("Updates", "updates"),
     Action.PATCH: Button("Patch…", _GUEST + "patch", "operator"),
     Action.PATCH_NODES: Button("Plan a maintenance…", "new-maintenance", "operator"),
+    Action.PATCH_NODES_WITH_TRIAL: Button("Plan a maintenance…", "new-maintenance", "operator"),
     Action.REBOOT: Button("Reboot…", _GUEST + "actions", "operator"),
     Action.REINSTALL: Button("Install again…", _GUEST + "patch", "operator"),
     Action.RELEASE_HOLD: Button("Release…", "holds", "operator"),

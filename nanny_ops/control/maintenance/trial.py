@@ -67,7 +67,9 @@ def warnings(nodes: list[MaintenanceNode]) -> list[str]:
     names = ", ".join(node.name for node in waiting)
     found = [f"The maintenance, if resumed, may also reboot {names} into the kernel {trial.new_kernel}."]
     if exposed := [node.name for node in waiting if node.trial_outlook is None or node.trial_outlook.obstacle]:
-        found.append(f"No trial boot protects {', '.join(exposed)}.")
+        found.append(
+            f"If that kernel fails there too, {', '.join(exposed)} cannot return to the old kernel unattended."
+        )
     return found
 
 

@@ -31,12 +31,15 @@ class Stop(NamedTuple):
 _RUN_NOW = Advice.of("to start the schedule now, run ", Action.RUN_SCHEDULE("SCHEDULE"))
 _RESUME_ROLLOUT = Action.RESUME_ROLLOUT("ID")
 _ABORT = Advice.of("or cancel the remaining patches with ", Action.ABORT_ROLLOUT("ID"))
-_END_MAINTENANCE = Advice.of("or migrate all guests back and end the maintenance with ", Action.ABORT_MAINTENANCE("ID"))
-_RESUME = (Advice.of("continue with ", _RESUME_ROLLOUT), _ABORT)
-_AFTER_FAILURE = (Advice.of("fix the cause, then continue with ", _RESUME_ROLLOUT), _ABORT)
+_END_MAINTENANCE = Advice.of(
+    "or migrate all guests back, undo the changes to HA and Ceph, and end the maintenance with ",
+    Action.ABORT_MAINTENANCE("ID"),
+)
+_RESUME = (Advice.of("patch the remaining systems with ", _RESUME_ROLLOUT), _ABORT)
+_AFTER_FAILURE = (Advice.of("fix the cause, then patch the remaining systems with ", _RESUME_ROLLOUT), _ABORT)
 _SEE_RESULTS = Advice.of("run ", Action.LIST_PATCHES(), " to see the results that the agents delivered")
 _APPROVE = Advice.of("to review and approve the plan, run ", Action.APPROVE_ROLLOUT("ID"))
-_WAITS = "no further patch starts until you resume or abort the {kind}"
+_WAITS = "no further patch of this run or its schedule starts until you resume or abort the {kind}"
 #: The states of a run or its parent that need attention.
 STOPS = {
     "missed": Stop("missed", "bad", "the schedule runs again in its next window", (_RUN_NOW,)),

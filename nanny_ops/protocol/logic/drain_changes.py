@@ -40,7 +40,7 @@ def _settings(node: MaintenanceNode) -> list[str]:
     settings = node.changed_settings
     if settings is None:
         return [
-            f"{node.name} did not report its settings, and may still be in HA maintenance mode.",
+            f"{node.name} may still be in HA maintenance mode.",
             f"Ceph, if used, may still have the flag noout, {_NO_RECOVERY}; to clear the flag, {_UNSET_NOOUT}.",
             *node.notes,
         ]

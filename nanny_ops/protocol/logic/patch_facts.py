@@ -50,7 +50,7 @@ KINDS = {
     # The probes passed, but the services were not compared over time.
     "probed": Kind("safeguards", "health check passed", "part"),
     "no_health_check": Kind("safeguards", "no health check", "part"),
-    "observed": Kind("safeguards", "new failures are reported for a week"),
+    "observed": Kind("safeguards", "monitored for new failures for a week"),
     "unwatched": Kind("note", "{names}", "each"),
     "only_running": Kind("safeguards", "checked for a running process only, without a test request: {names}"),
     "rechecked": Kind("safeguards", "health check repeated before this report"),

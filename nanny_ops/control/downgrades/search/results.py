@@ -17,7 +17,10 @@ _SEARCH = "search for the faulty update"
 _NO_RESULT = f"{_SEARCH} had no reliable result"
 _BEFORE = "before the search: "
 _NOT_FIXED = "the failure is not fixed"
-_OWN_TESTS = "--probe URL, --run COMMAND or --ask"
+_OWN_TESTS = (
+    "--probe URL (the page must load), --run COMMAND (it runs in your terminal, and must exit with 0) or --ask "
+    "(you answer)"
+)
 #: By the last health check of an automatic search: the status, and the headline unless the guest works.
 _HEALTH = {
     "ended": ("the guest passes its health check", ""),

@@ -213,7 +213,7 @@ def _search(
     risk = (
         f"the update of {join_names(vendors)} may have migrated data; {VENDOR_RISK}"
         if with_vendors
-        else "the search rolls nothing back"
+        else "it downgrades and reinstalls updates, restarts services, keeps the data, and holds the faulty update"
     )
     omitted = phrases.value(downgrade_search.omission(left_out))
     action = Advice.of("to test whether an update causes the failure, run ", line, f" ({risk})")

@@ -130,7 +130,7 @@ def _planned(known: KnownRegression) -> Iterator[str]:
     if lasting := [version for version in known.held if version not in known.held_once]:
         yield f"other guests and hosts skip {held_text.describe(lasting)}"
     if known.held_once:
-        then = "and then install the update unless it is confirmed as faulty"
+        then = "and then install the update, unless a search for the faulty update has found it by then"
         yield f"other guests and hosts skip {held_text.describe(known.held_once)} for one run only, {then}"
     if known.is_regression:
         yield "nothing is downgraded automatically"

@@ -276,7 +276,9 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
     else:
         remedies = verdict.repair_only().actions(target, damage.order_id, way.snapshot, guest=named)
         when = "" if damage.is_only_doubt else "after any of these steps, "
-        check = Advice.of(f"{when}run ", patch, " to repeat the health check")
+        check = Advice.of(
+            f"{when}run ", patch, ", which repeats the health check and installs all updates that are not held"
+        )
         story = story.adding(action=[*remedies, check, _accept(named)])
     causes = held_versions.guess(own) or story.as_record().values("cause") or _causes(own)
     return replace(

@@ -78,7 +78,10 @@ def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
         return f"To remove the pins from {target.name}, run 'nanny-ops patch {named}', or {BY_HAND}."
     where = f"--guest {named}" if target.guest else target.name
     step = f"run 'nanny-ops task run unpin {where} --watch'"
-    return f"Optional: to let {target.name} install these updates now, {step}. Held versions stay pinned."
+    return (
+        f"The next patch installs them. Optional: to let the package manager of {target.name} install them sooner, "
+        f"{step}, which removes these pins and installs nothing."
+    )
 
 
 def _packages(tx: Tx, team_id: str) -> dict[TargetId, list[str]]:

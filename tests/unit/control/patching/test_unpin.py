@@ -219,7 +219,7 @@ def test_the_result_and_the_message_of_a_patch_name_a_pinned_security_update(
         patch_result.show_task("shop", client.patch(key))
     assert FIX in " ".join(capsys.readouterr().out.split())
     assert FIX in said(f"patch show {key}")
-    assert f"{FIX}. Optional: to let shop install these updates" in messages(failed, "patch.ended")
+    assert f"{FIX}. The next patch installs them. Optional:" in messages(failed, "patch.ended")
     assert "'nanny-ops task run unpin --guest shop --watch'" in messages(failed, "patch.ended")
     said("task run unpin --guest shop")
     failed.run(600)
