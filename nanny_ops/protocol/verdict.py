@@ -282,8 +282,9 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "the new kernel failed its trial boot",
         "keep the pin until a newer kernel is available",
         Advice.of(
-            f"to try a newer kernel, remove the pin with `{UNPIN}` on the node, and plan another trial boot with ",
+            f"to try a newer kernel, remove the pin with `{UNPIN}` on the node, and run ",
             Action.PATCH_NODES_WITH_TRIAL("NODE"),
+            ", which only shows the plan of a maintenance with a trial boot",
         ),
     ),
     "kernel_not_tried": _code(

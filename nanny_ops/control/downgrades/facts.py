@@ -98,7 +98,7 @@ def of_failed_patch(tx: Tx, patch: StoredOrder, subject: str) -> ResultRecord:
 def undo(machine: Machine, updates: Sequence[RecentUpdate]) -> Advice:
     """Return the instruction that installs downgraded updates again."""
     again = downgrade_offer.reinstall_action(machine.named, updates, is_excluded=machine.is_excluded)
-    return Advice.of("reinstall the update with ", again)
+    return Advice.of("reinstall the update and end its hold with ", again)
 
 
 def _missing_fix(update: RecentUpdate, cves: Sequence[str], until: str) -> str:

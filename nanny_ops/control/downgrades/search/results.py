@@ -18,7 +18,7 @@ _NO_RESULT = f"{_SEARCH} had no reliable result"
 _BEFORE = "before the search: "
 _NOT_FIXED = "the failure is not fixed"
 _OWN_TESTS = (
-    "--probe URL (the page must load), --run COMMAND (it runs in your terminal, and must exit with 0) or --ask "
+    "--probe URL (the page must load), --run COMMAND (it runs where you type it, and must exit with 0) or --ask "
     "(you answer)"
 )
 #: By the last health check of an automatic search: the status, and the headline unless the guest works.
@@ -308,7 +308,7 @@ def _by_name(machine: Machine, sources: Collection[str]) -> Advice | None:
 
 
 def _again(machine: Machine, *options: str) -> Advice:
-    return Advice.of("to start the search again, ", _search(machine, "", *options))
+    return Advice.of("to search again by downgrading and reinstalling updates, ", _search(machine, "", *options))
 
 
 def _search(machine: Machine, rest: str, *options: str) -> Advice:

@@ -312,7 +312,9 @@ def _unrepaired(since: datetime) -> str:
 
 
 def _accept(named: str) -> Advice:
-    return Advice.of("to accept the current state instead, run ", Action.ACCEPT_FAILURE(named))
+    return Advice.of(
+        "to accept the current state as normal and install updates again, run ", Action.ACCEPT_FAILURE(named)
+    )
 
 
 def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story | None:
