@@ -106,7 +106,7 @@ def test_a_successful_search_names_an_earlier_downgrade_that_is_still_in_place(n
     node.downgrade("openssl")
     reason = node.downgrade(search=True)["reason"]
     assert "the earlier downgrade of openssl is still in place" in reason
-    assert "reinstall the update with 'nanny-ops patch web1 --only libssl3,openssl --include-held" in reason
+    assert "end its hold with 'nanny-ops patch web1 --only libssl3,openssl --include-held" in reason
     assert "earlier downgrade of nginx" not in reason
 
 
