@@ -4,6 +4,7 @@ import math
 from typing import Any
 
 import httpx
+import msgspec
 
 from nanny_ops.errors import (
     BadRequest,
@@ -21,6 +22,7 @@ from nanny_ops.errors import (
     Unavailable,
     ValidationFailed,
 )
+from nanny_ops.protocol.action import Advice, OfferedAction
 from nanny_ops.protocol.text import intermediary
 from nanny_ops.protocol.text.clock import seconds_to_wait
 
@@ -56,14 +58,23 @@ def refusal(answer: httpx.Response) -> NannyError:
     message = nested.get("message") if isinstance(nested, dict) else body.get("error_description") if nested else None
     code = str(nested.get("code")) if isinstance(nested, dict) else ""
     kind = BY_CODE.get(code) or NAMED.get(answer.status_code, Internal)
-    text = str(message or fallback)
+    text = Advice.restored(str(message or fallback), _actions(nested))
     # Signing in again does not help against a proxy's 401.
     about = _about(body) if is_ours else {"explained": True}
     wait = seconds_to_wait(answer.headers.get("retry-after"), answer.headers.get("date"))
     if wait is None or not math.isfinite(wait):
         return kind(text, **about)
     hint = f" Try again in {math.ceil(wait)} s." if kind is RateLimited else ""
-    return kind(text + hint, retry_after=wait, **about)
+    return kind(Advice.of(text, hint), retry_after=wait, **about)
+
+
+def _actions(error: Any) -> list[OfferedAction]:
+    """Return the commands that the message of an error names; a body of another shape has none."""
+    try:
+        actions = msgspec.convert(error["actions"], list[OfferedAction])
+        return [one for one in actions if one.command and one.quoted]
+    except (KeyError, TypeError, ValueError, msgspec.ValidationError):
+        return []
 
 
 def _about(body: Any) -> dict[str, Any]:

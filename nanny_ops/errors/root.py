@@ -1,7 +1,15 @@
 """The base class of all errors, and errors of settings."""
 
-from collections.abc import Mapping
-from typing import Any, ClassVar, Self
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar, Protocol, Self
+
+
+class Offering(Protocol):
+    """A sentence that names actions: ``Advice`` of the protocol, which is above this package."""
+
+    @property
+    def actions(self) -> Sequence[Any]:
+        """Return the actions that it names."""
 
 
 class NannyError(Exception):
@@ -12,9 +20,11 @@ class NannyError(Exception):
     status: ClassVar[int] = 500
     severity: ClassVar[str] = "medium"
 
-    def __init__(self, message: str = "", /, **details: Any) -> None:
+    def __init__(self, message: str | Offering = "", /, **details: Any) -> None:
         """Store a message for people and details for programs; the default message is the class's docstring."""
-        self.message = message or (type(self).__doc__ or "").splitlines()[0]
+        self.message = str(message) or (type(self).__doc__ or "").splitlines()[0]
+        #: The commands that the message names; a page shows their buttons.
+        self.actions: Sequence[Any] = () if isinstance(message, str) else message.actions
         self.details: Mapping[str, Any] = details
         #: What a page of the console says.
         self.page_message = self.message

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, unique
 
+from nanny_ops.errors import NannyError
 from nanny_ops.protocol.text import printed_command
 
 PROGRAM = "nanny-ops"
@@ -38,9 +39,12 @@ class Action(Enum):
     ABORT_MAINTENANCE = "node patch abort {}"
     ABORT_ROLLOUT = "rollout abort {}"
     ACCEPT_FAILURE = "patch {} --accept-failure"
+    ADD_HOLD = "hold add ..."
     ADD_NOTIFICATION = "notification add ..."
+    ADD_RELEASE = "release add ..."
     ADD_SCHEDULE = "schedule add ..."
     ADD_TOKEN = "token add --name {} ..."  # noqa: S105  a command
+    ADD_USER = "user add --email {} --role viewer"
     APPROVE_ROLLOUT = "rollout approve {}"
     BOOT_PINNED_KERNEL = "node patch {} --reboot always {} --apply --watch"
     CANCEL_TASK = "task cancel {}"
@@ -48,24 +52,37 @@ class Action(Enum):
     CHANGE_SCHEDULE = "schedule change {} ..."
     CHANGE_WINDOW = "window change {} ..."
     CHECK_RELEASES = "release-upgrade check"
+    CONFIRM_AGENT = "agent confirm {}"
     CONTINUE_UPGRADE = "release-upgrade continue {}"
     DOWNGRADE = "patch downgrade {} ..."
     DRY_RUN = "patch {} --dry-run"
     ENABLE_IMAGES = "image enable"
     END_PAUSE = "resume"
     EXCLUDE_GUEST = "guest exclude {}"
+    INCLUDE_GUEST = "guest include {}"
     INVESTIGATE = "investigate {}"
     JOIN = "join"
+    #: For the lists that only errors of the command line offer.
+    LIST = "{} list ..."
+    LIST_ACCEPTED_CVES = "cve accepted"
     LIST_AGENTS = "agent list"
+    LIST_CVES = "cve list"
     LIST_CVE_TARGETS = "cve targets"
+    LIST_FINDINGS = "finding list"
     LIST_GUESTS = "guest list"
     LIST_HOLDS = "hold list"
     LIST_PATCHES = "patch list"
     LIST_PROPOSED_HOLDS = "hold proposals"
+    LIST_REPORTS = "report --list"
+    LIST_SCHEDULES = "schedule list"
     LIST_SCRIPTS = "script list"
+    LIST_SNAPSHOTS = "snapshot list --guest {}"
+    LIST_TASKS = "task history"
     LIST_TOKENS = "token list"
     LIST_UPDATES = "updates"
+    LIST_WINDOWS = "window list"
     PATCH = "patch {}"
+    PATCH_ALL = "patch --all"
     PATCH_NODES = "node patch {}"
     PATCH_NODES_WITH_TRIAL = "node patch {} --kernel-trial"
     PATCH_WITH_OPTIONS = "patch {} ..."
@@ -97,6 +114,7 @@ class Action(Enum):
     SHOW_TASK = "task show {}"
     TEST_NOTIFICATION = "notification test {}"
     TEST_UPGRADE = "release-upgrade run {} --rehearse"
+    UNDO = "undo ..."
     UPDATE_AGENT = "agent update {}"
     WATCH_TASK = "task watch {}"
 
@@ -137,6 +155,11 @@ class Advice:
         for action in sorted(actions, key=lambda one: -len(one.command)):
             parts = [piece for part in parts for piece in _split(part, action)]
         return cls.of(*parts)
+
+    @classmethod
+    def of_error(cls, error: NannyError, text: str | None = None) -> "Advice":
+        """Return the message of an error, or a text that quotes the message, with the error's actions."""
+        return cls.restored(error.message if text is None else text, error.actions)
 
     def __bool__(self) -> bool:
         """Return whether it says anything."""

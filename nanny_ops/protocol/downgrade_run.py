@@ -5,6 +5,7 @@ from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen
 
+from nanny_ops.protocol.action import OfferedAction
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.emergency import Emergency
@@ -133,6 +134,8 @@ class DowngradePlan:
     notes: list[str] = field(default_factory=list)
     #: Why the request would be refused, and what to do instead; empty if it would not.
     refusal: str = ""
+    #: The commands that the notes and the refusal name.
+    actions: list[OfferedAction] = field(default_factory=list)
     #: For a mere list, the downgrade or the search that the target's story offers; empty if that offers neither.
     way_back: str = ""
     #: The sentences of that offer, with the risk of each option and the suspects that a search leaves out.

@@ -5,6 +5,7 @@ from typing import Annotated
 
 from annotated_types import MaxLen
 
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.local_times import moment
 
@@ -41,12 +42,11 @@ class Exclusion:
             text += f" until {moment(parse_stamp(self.expires_at))}"
         return f"{text}: {'; '.join(reasons)}" if reasons else text
 
-    def how_to_end(self, vmid: int) -> str:
+    def how_to_end(self, vmid: int) -> Advice:
         """Return a sentence on how the guest gets its updates again."""
-        steps = [f"run 'nanny-ops guest include {vmid}'"] if self.created_at else []
-        if self.has_tag:
-            steps.append(f"remove the tag {TAG} in Proxmox VE")
-        return f"To include the guest again, {' and '.join(steps)}."
+        include = Advice.of("run ", Action.INCLUDE_GUEST(str(vmid))) if self.created_at else ""
+        untag = f"remove the tag {TAG} in Proxmox VE" if self.has_tag else ""
+        return Advice.of("To include the guest again, ", include, " and " if include and untag else "", untag, ".")
 
 
 @dataclass(frozen=True, kw_only=True)

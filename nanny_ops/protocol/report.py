@@ -110,6 +110,8 @@ class ReportTarget:
     facts: dict[str, list[str]] = field(default_factory=dict)
     #: Null if unknown.
     verdict: TargetVerdict | None = None
+    #: The commands that the reason names.
+    actions: list[OfferedAction] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

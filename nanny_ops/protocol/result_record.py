@@ -5,7 +5,7 @@ in which order they appear; ``record_text`` renders a record as text, and ``ui.r
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal, TypedDict, Unpack, cast
 
 from nanny_ops.protocol.action import Advice, OfferedAction
@@ -123,6 +123,15 @@ class ResultRecord:
     def advice(self) -> list[Advice]:
         """Return the values of Action with their actions, for another record."""
         return next((one.advice() for one in self.fields if one.name == "action"), [])
+
+    def offering(self, actions: list[OfferedAction]) -> "ResultRecord":
+        """Return the record with the actions of a stored sentence in each field that quotes them."""
+
+        def with_actions(one: RecordField) -> RecordField:
+            named = Advice.restored("\n".join(one.values), actions).actions
+            return replace(one, actions=[*one.actions, *named])
+
+        return _ordered(self.headline, map(with_actions, self.fields)) if actions else self
 
     def adding(self, **facts: Unpack[Facts]) -> "ResultRecord":
         """Return the record with further values after those that it has."""

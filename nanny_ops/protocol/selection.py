@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.action import OfferedAction
 from nanny_ops.protocol.kept_by import KeptBy
 
 Word = Annotated[str, MinLen(1), MaxLen(255)]
@@ -62,3 +63,5 @@ class Skipped:
     reason: str
     #: What keeps a guest current that nanny-ops leaves alone; such a guest needs no attention.
     kept_by: KeptBy = ""
+    #: The commands that the reason names.
+    actions: list[OfferedAction] = field(default_factory=list)

@@ -34,7 +34,6 @@ ALLOWED = {
     "protocol/logic/opinion.py": "stored diagnoses of earlier releases have only the text",
     "protocol/logic/timeline.py": "stored diagnoses repeat their leads in the released text fields",
     "cli/operator/support/option_name.py": "errors name the fields of the API, which become options",
-    "cli/operator/support/hints/name_hint.py": "an error that offers a command gets no second one",
 }
 
 

@@ -29,6 +29,7 @@ from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.rollouts import approval
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import team as wire
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.text.plural import counted
@@ -238,8 +239,11 @@ def _resolve_member(tx: Tx, person: Person, named: str, actor: str) -> tuple[str
         user = None if user is None else user_store.get_locked(tx, user.id, own)
     if user is None:
         raise NotFound(
-            f"There is no account '{actor[:255]}' that you may add. Create one with 'nanny-ops user add', or ask an "
-            "admin of the installation to add it."
+            Advice.of(
+                f"There is no account '{actor[:255]}' that you may add. Create one with ",
+                Action.ADD_USER("ADDRESS"),
+                ", or ask an admin of the installation to add it.",
+            )
         )
     if user.is_admin:
         raise Conflict(f"{user.email} is admin of the installation, and so of every team.")

@@ -113,6 +113,7 @@ def to_response(
         revoked_at=stamp_optional(agent.revoked_at),
         resting=resting,
         team_id=agent.team_id,
-        duplicate_reason=duplicate_service.explain(duplicate) if duplicate else "",
+        duplicate_reason=str(duplicate_service.explain(duplicate)) if duplicate else "",
+        duplicate_actions=duplicate_service.explain(duplicate).actions if duplicate else [],
         duplicate_of=duplicate.holder_id if duplicate else None,
     )

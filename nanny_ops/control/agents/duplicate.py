@@ -18,6 +18,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.support.rate_counter import RateCounter
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.text.clock import stamp
 
 log = structlog.get_logger()
@@ -86,7 +87,7 @@ def flag(tx: Tx, agent_id: str, reason: str, now: datetime) -> None:
         agent,
         "agent.duplicate",
         now,
-        reason=explain(duplicate_store.get_many(tx, [agent_id], now)[agent_id]),
+        reason=str(explain(duplicate_store.get_many(tx, [agent_id], now)[agent_id])),
     )
     log.warning("duplicate identity", agent=agent_id, hostname=agent.hostname, reason=_SENTENCES[reason])
 
@@ -108,28 +109,32 @@ def clear_claim(tx: Tx, agent_id: str, now: datetime) -> None:
         clear(tx, agent_id, now)
 
 
-def explain(duplicate: Duplicate) -> str:
+def explain(duplicate: Duplicate) -> Advice:
     """Return why an agent gets no orders, and what a user can do."""
     own = duplicate.agent_id
-    revoke, revoke_holder = f"'nanny-ops agent revoke {own}'", f"'nanny-ops agent revoke {duplicate.holder_id}'"
+    confirm, revoke = Action.CONFIRM_AGENT(own), Action.REVOKE_AGENT(own)
+    revoke_holder = Action.REVOKE_AGENT(duplicate.holder_id or "ID")
     if duplicate.reason == UNPROVEN:
         node = f"{duplicate.claimed} of {duplicate.cluster_name}"
-        remedy = f"If it is your node {node}, run 'nanny-ops agent confirm {own}'; otherwise {revoke}."
+        remedy = Advice.of(f"If it is your node {node}, run ", confirm, "; otherwise ", revoke)
     elif duplicate.reason == CLAIMED_GUEST:
-        remedy = f"If guest {duplicate.claimed} is not on its node, run {revoke}; otherwise {revoke_holder}."
+        remedy = Advice.of(
+            f"If guest {duplicate.claimed} is not on its node, run ", revoke, "; otherwise ", revoke_holder
+        )
     elif duplicate.holder_id:
-        remedy = f"If it is {duplicate.claimed} installed again, run {revoke_holder}; otherwise {revoke}."
+        remedy = Advice.of(f"If it is {duplicate.claimed} installed again, run ", revoke_holder, "; otherwise ", revoke)
     elif duplicate.reason == COPIED:
-        remedy = f"Run 'nanny-agent register --force' on each of its machines, then 'nanny-ops agent revoke {own}'."
+        remedy = Advice.of("Run 'nanny-agent register --force' on each of its machines, then ", revoke)
     else:
-        remedy = f"Stop the clone, or run 'nanny-agent register --force' on it; then 'nanny-ops agent confirm {own}'."
-    return f"{_SENTENCES.get(duplicate.reason, duplicate.reason)} It gets no tasks until a user decides. {remedy}"
+        remedy = Advice.of("Stop the clone, or run 'nanny-agent register --force' on it; then ", confirm)
+    cause = _SENTENCES.get(duplicate.reason, duplicate.reason)
+    return Advice.of(f"{cause} It gets no tasks until a user decides. ", remedy, ".")
 
 
-def refusal(tx: Tx, team_id: str, agent_id: str, now: datetime) -> str:
+def refusal(tx: Tx, team_id: str, agent_id: str, now: datetime) -> Advice:
     """Return why an agent gets no orders; empty if it does."""
     found = tx.found(("duplicates", team_id), lambda: duplicate_store.of_team(tx, team_id, now)).get(agent_id)
-    return f"The agent is a duplicate. {explain(found)}" if found else ""
+    return Advice.of("The agent is a duplicate. ", explain(found)) if found else Advice()
 
 
 def _emit(tx: Tx, agent: Agent, kind: str, now: datetime, **detail: str) -> None:

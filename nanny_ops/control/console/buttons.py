@@ -37,32 +37,42 @@ BUTTONS: dict[Action, Button] = {
     Action.ABORT_MAINTENANCE: Button("Abort…", "maintenances/{}", "operator"),
     Action.ABORT_ROLLOUT: Button("Abort…", "rollouts/{}", "operator"),
     Action.ACCEPT_FAILURE: Button("Accept the failure…", _GUEST + "accept-loss", "operator"),
+    Action.ADD_HOLD: Button("Add a hold…", "holds", "operator"),
     Action.ADD_NOTIFICATION: Button("Add a notification…", "notifications/new", "admin"),
     Action.ADD_SCHEDULE: Button("Add a schedule…", "new-schedule", "operator"),
     Action.ADD_TOKEN: Button("Create a token…", "tokens"),
+    Action.ADD_USER: Button("Add a user…", "users", "admin"),
     Action.APPROVE_ROLLOUT: Button("Approve…", "rollouts/{}", "operator"),
     Action.CANCEL_TASK: Button("Cancel…", "orders/{}", "operator"),
     Action.CHANGE_NOTIFICATION: Button("Edit…", "notifications/{}", "admin"),
     Action.CHANGE_SCHEDULE: Button("Edit…", "schedules/{}/edit", "operator"),
     Action.CHANGE_WINDOW: Button("Edit the window…", "windows/{}", "operator"),
     Action.CHECK_RELEASES: Button("Release upgrades", "release-upgrades"),
+    Action.CONFIRM_AGENT: Button("Confirm…", "agents/{}", "operator"),
     Action.CONTINUE_UPGRADE: Button("Continue…", _GUEST + "history", "operator"),
     Action.DOWNGRADE: Button("Downgrade…", _GUEST + "downgrade", "operator"),
     Action.DRY_RUN: Button("Dry run…", _GUEST + "actions", "operator"),
     Action.ENABLE_IMAGES: Button("Check registries for newer images…", "settings", "admin"),
     Action.END_PAUSE: Button("Allow changes again…", "pause", "operator"),
     Action.EXCLUDE_GUEST: Button("Exclude…", _GUEST + "exclusion", "operator"),
+    Action.INCLUDE_GUEST: Button("End the exclusion…", _GUEST + "exclusion", "operator"),
     Action.INVESTIGATE: Button("Investigate…", _GUEST + "investigate", "operator"),
     Action.JOIN: Button("Join a node…", "join", "operator"),
     Action.LIST_AGENTS: Button("Agents", "agents"),
+    Action.LIST_CVES: Button("CVEs", "cves"),
     Action.LIST_CVE_TARGETS: Button("CVEs by host and guest", "cve-targets"),
+    Action.LIST_FINDINGS: Button("Findings", "findings"),
     Action.LIST_GUESTS: Button("Guests", "guests"),
     Action.LIST_HOLDS: Button("Holds", "holds"),
     Action.LIST_PATCHES: Button("Tasks", "orders"),
     Action.LIST_PROPOSED_HOLDS: Button("Holds", "holds"),
+    Action.LIST_REPORTS: Button("Reports", "reports"),
+    Action.LIST_SCHEDULES: Button("Schedules", "schedules"),
     Action.LIST_SCRIPTS: Button("Scripts", "scripts"),
+    Action.LIST_SNAPSHOTS: Button("Snapshots", _GUEST + "snapshots"),
     Action.LIST_TOKENS: Button("Tokens", "tokens"),
     Action.LIST_UPDATES: Button("Updates", "updates"),
+    Action.LIST_WINDOWS: Button("Windows", "windows"),
     Action.PATCH: Button("Patch…", _GUEST + "patch", "operator"),
     Action.PATCH_NODES: Button("Plan a maintenance…", "new-maintenance", "operator"),
     Action.PATCH_NODES_WITH_TRIAL: Button("Plan a maintenance…", "new-maintenance", "operator"),
@@ -89,6 +99,8 @@ BUTTONS: dict[Action, Button] = {
     Action.TEST_NOTIFICATION: Button("Send a test…", "notifications/{}", "admin"),
     Action.WATCH_TASK: Button("The task", "orders/{}"),
 }
+#: The label of a search by the option of its test. Only a terminal can run a command.
+_SEARCH_TESTS = {"--probe": "Search with a URL…", "--ask": "Search, and test by hand…", "--run": ""}
 _BY_CODE = {action.code: button for action, button in BUTTONS.items()}
 #: Arguments of general advice. For the first two the reader chooses a guest, and the others lead to no page.
 _ANY_GUEST, _UNKNOWN = ("GUEST", "NAME"), ("HOST", "ID", "ORDER")
@@ -99,5 +111,10 @@ def of(action: OfferedAction) -> Button | None:
     button, first = _BY_CODE.get(action.code), next(iter(action.arguments), "")
     if button is None or ("{}" in button.url and first in _UNKNOWN):
         return None
+    if action.code == Action.SEARCH.code:
+        label = next((_SEARCH_TESTS[one] for one in action.arguments[1:] if one in _SEARCH_TESTS), button.label)
+        if not label:
+            return None
+        button = button._replace(label=label)
     url = "guests" if button.url.startswith(_GUEST) and first in _ANY_GUEST else button.url
     return button._replace(url="/console/" + url.format(quote(first, safe="")))

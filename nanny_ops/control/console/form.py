@@ -11,6 +11,7 @@ from starlette.datastructures import FormData
 
 from nanny_ops.control.http.problem import from_validation
 from nanny_ops.errors import BadRequest, NannyError
+from nanny_ops.protocol.action import Advice
 
 T = TypeVar("T")
 #: What to enter instead, by the type of pydantic's error; its own sentences are written for programmers.
@@ -99,25 +100,26 @@ class FormState:
         """Return whether a checkbox was ticked, else the default."""
         return str(value) in self.sent.getlist(name) if self._is_refused else default
 
-    def error_of(self, name: str, label: str) -> str:
+    def error_of(self, name: str, label: str) -> Advice:
         """Return the message if it is about this field."""
         if not self._is_refused or self.error is None:
-            return ""
+            return Advice()
         path = self.error.field
         if name not in (path, *path.split(".")):
-            return ""
+            return Advice()
         self._label = self._label or label
-        return self.error.page_message.removeprefix(f"{path}: ")[:500]
+        return Advice.of_error(self.error, self.error.page_message.removeprefix(f"{path}: ")[:500])
 
-    def sentence(self) -> str:
+    def sentence(self) -> Advice:
         """Return the message, with the label of its field in place of the name once that is rendered."""
-        return sentence_of(self.error, self._label) if self.error else ""
+        return sentence_of(self.error, self._label) if self.error else Advice()
 
 
-def sentence_of(error: NannyError, label: str = "") -> str:
+def sentence_of(error: NannyError, label: str = "") -> Advice:
     """Return the message of an error for a page: with a label, or else words, in place of the path of its field."""
     problem = error.page_message.removeprefix(f"{error.field}: ")
     if problem == error.page_message:
-        return problem
+        return Advice.of_error(error, problem)
     name = next((part for part in reversed(error.field.split(".")) if not part.isdigit()), "value")
-    return f"{label or name.removesuffix('_id').replace('_', ' ').capitalize()}: {problem}"
+    label = label or name.removesuffix("_id").replace("_", " ").capitalize()
+    return Advice.of_error(error, f"{label}: {problem}")

@@ -89,12 +89,14 @@ def show(machine: Machine, found: KernelPlan) -> DowngradePlan:
     return DowngradePlan(name=machine.name, updates=updates, chosen=chosen, warnings=found.warnings, notes=found.notes)
 
 
-def offer(machine: Machine) -> list[str]:
+def offer(machine: Machine) -> list[Advice]:
     """Return the sentence on the kernel for the list of a node's updates; nothing if there is no kernel to pin."""
     kernels = machine.agent.node_kernels
     if machine.target.vmid is not None or kernels is None or kernels.pin or kernels.admin_pin or not kernels.previous:
         return []
-    return [f"To downgrade to the kernel {kernels.previous}, run {Action.DOWNGRADE(machine.named, KERNEL).quoted}."]
+    return [
+        Advice.of(f"To downgrade to the kernel {kernels.previous}, run ", Action.DOWNGRADE(machine.named, KERNEL), ".")
+    ]
 
 
 def advance(run: ParentOrder) -> None:

@@ -1,5 +1,6 @@
 """Plan a downgrade: its updates, the security updates that it removes, and the reason for a refusal."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -20,6 +21,7 @@ from nanny_ops.control.patching import options
 from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates, story
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import SAVED_FOR
 from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
@@ -53,12 +55,13 @@ def show(
     if not (request.packages or request.search):
         offer = _offer(tx, machine)
         advice = f"{offer.state} {offer.text}".strip()
-        notes = [*_next_steps(tx, machine, listed), *downgrade_kernel.offer(machine)]
-        return replace(listed, notes=notes, way_back=offer.command, advice=advice)
+        steps = [Advice.of(one) for one in (*_next_steps(tx, machine, listed), *downgrade_kernel.offer(machine))]
+        actions = [action for step in steps for action in step.actions]
+        return replace(listed, notes=list(map(str, steps)), actions=actions, way_back=offer.command, advice=advice)
     try:
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
-        return replace(listed, refusal=error.page_message if for_page else error.message)
+        return replace(listed, refusal=error.page_message if for_page else error.message, actions=list(error.actions))
     if found.kernel is not None:
         return downgrade_kernel.show(machine, found.kernel)
     planned = replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings)
@@ -139,8 +142,10 @@ def _require_free(tx: Tx, machine: Machine) -> None:
     capability.require_current(machine.agent, "downgrade packages")
     for other in order_store.open_of_kind(tx, machine.agent.team_id, patch_downgrade.PARENT_KIND):
         if other.request_as(DowngradeSpec).place == machine.place:
-            advice = f"Wait for its result, or run 'nanny-ops task cancel {other.id}'."
-            raise Conflict(f"Another downgrade of {machine.name} is still running. {advice}", order_id=other.id)
+            advice = Advice.of("Wait for its result, or run ", Action.CANCEL_TASK(other.id), ".")
+            raise Conflict(
+                Advice.of(f"Another downgrade of {machine.name} is still running. ", advice), order_id=other.id
+            )
 
 
 def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
@@ -174,11 +179,11 @@ def _offer(tx: Tx, machine: Machine) -> downgrade_offer.Offer:
     return story.at(tx, machine.agent.team_id, machine.place).offer
 
 
-def _next_steps(tx: Tx, machine: Machine, listed: DowngradePlan) -> list[str]:
+def _next_steps(tx: Tx, machine: Machine, listed: DowngradePlan) -> Sequence[str | Advice]:
     notes = []
     for update in machine.downgraded:
-        again = downgrade_offer.reinstall_action(machine.named, [update], is_excluded=machine.is_excluded).command
-        notes.append(f"{update.source} is downgraded. To install the update again, run '{again}'.")
+        again = downgrade_offer.reinstall_action(machine.named, [update], is_excluded=machine.is_excluded)
+        notes.append(Advice.of(f"{update.source} is downgraded. To install the update again, run ", again, "."))
     if refusal := patch_downgrade.obstacle(tx, machine.agent, str(machine.target.vmid or "host")):
         return [*notes, refusal]
     if not listed.updates:

@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import store as finding_store
 from nanny_ops.control.findings.store import StoredFinding
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.action import Advice
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.finding import TOPICS, Finding, FindingGap, FindingKind
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
@@ -54,7 +54,7 @@ def _changeable(tx: Tx, person: Person, finding_id: str) -> StoredFinding:
         finding_store.lock(tx, row.team_id)
         for current in finding_store.of_teams(tx, [row.team_id], finding_id):  # the checks may have changed it
             return current
-    raise NotFound("There is no such finding; 'nanny-ops finding list' shows them.")
+    raise NotFound(Advice.of("There is no such finding; ", Action.LIST_FINDINGS(), " shows them."))
 
 
 def _save(tx: Tx, row: StoredFinding, action: str, now: datetime) -> Finding:

@@ -3,19 +3,20 @@
 from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store import agent_store, node_claim_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.protocol.action import Action, Advice
 
 #: How a node gets an agent, a new identity or a newer version.
 JOIN = capability.HOW_TO_UPGRADE
 
 
-def explain(tx: Tx, scope: str, node: str) -> str:
+def explain(tx: Tx, scope: str, node: str) -> Advice:
     """Return why a guest on a node without an accepted agent gets no order."""
-    return awaited(tx, scope, node) or f"No agent runs on its node {node}. To add one, {JOIN}."
+    return awaited(tx, scope, node) or Advice.of(f"No agent runs on its node {node}. To add one, ", JOIN, ".")
 
 
-def awaited(tx: Tx, scope: str, node: str) -> str:
+def awaited(tx: Tx, scope: str, node: str) -> Advice:
     """Return why the agent on a node is not accepted yet; empty if no agent runs there."""
-    return awaited_decision(tx, scope, node) or _awaited_report(tx, scope, node)
+    return awaited_decision(tx, scope, node) or Advice.of(_awaited_report(tx, scope, node))
 
 
 def _awaited_report(tx: Tx, scope: str, node: str) -> str:
@@ -29,18 +30,22 @@ def _awaited_report(tx: Tx, scope: str, node: str) -> str:
     )
 
 
-def awaited_decision(tx: Tx, scope: str, node: str) -> str:
+def awaited_decision(tx: Tx, scope: str, node: str) -> Advice:
     """Return which agent waits to be confirmed on a node of a cluster, and what to do; empty if none does."""
     claims = tx.found(("unproven claims", scope), lambda: node_claim_store.unproven_in(tx, scope))
     waiting = [claim.agent_id for claim in claims if claim.node == node]
     if not waiting:
-        return ""
+        return Advice()
     if len(waiting) > 1:  # at most one is the node's own, so naming any could get a stranger confirmed
-        return (
-            f"Several agents report {node} and wait for a decision. Find yours in 'nanny-ops agent list',"
-            " run 'nanny-ops agent confirm ID' for it, and revoke the others."
+        return Advice.of(
+            f"Several agents report {node} and wait for a decision. Find yours in ",
+            Action.LIST_AGENTS(),
+            ", run ",
+            Action.CONFIRM_AGENT("ID"),
+            " for it, and revoke the others.",
         )
-    return (
-        f"The agent that reports {node} waits for a decision."
-        f" If it is yours, run 'nanny-ops agent confirm {waiting[0]}'; otherwise revoke it."
+    return Advice.of(
+        f"The agent that reports {node} waits for a decision. If it is yours, run ",
+        Action.CONFIRM_AGENT(waiting[0]),
+        "; otherwise revoke it.",
     )

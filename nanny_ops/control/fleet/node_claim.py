@@ -20,6 +20,7 @@ from nanny_ops.control.fleet import admission, data_handover, guest_claim
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -143,8 +144,13 @@ def confirm(tx: Tx, agent: Agent, now: datetime) -> None:
     if claim.state != "unproven" and proxmox_store.cluster_of(tx, claim.holder_id):
         what = "A guest" if claim.state == "disputed" else "A node of a cluster"
         raise Conflict(
-            f"{what} has one agent. Keep the present one with 'nanny-ops agent revoke {agent.id}',"
-            f" or give it to this one with 'nanny-ops agent revoke {claim.holder_id}'."
+            Advice.of(
+                f"{what} has one agent. Keep the present one with ",
+                Action.REVOKE_AGENT(agent.id),
+                ", or give it to this one with ",
+                Action.REVOKE_AGENT(claim.holder_id),
+                ".",
+            )
         )
     node_claim_store.put(tx, replace(claim, state="admitted" if claim.state == "unproven" else "confirmed"))
     query_service.ask(tx, [agent.id], "proxmox", now)

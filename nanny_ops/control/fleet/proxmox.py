@@ -28,6 +28,7 @@ from nanny_ops.control.fleet.store.inventory_store import Scope
 from nanny_ops.control.guests import succession
 from nanny_ops.control.guests.recognition import Source
 from nanny_ops.errors import Conflict, RateLimited
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.pve.inventory import GuestUsage, NodeUsage
 from nanny_ops.protocol.pve.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
 
@@ -218,7 +219,9 @@ def _may_join(tx: Tx, agent: HostAgent, report: ClusterReport, now: datetime) ->
 def _require_admitted(tx: Tx, agent: HostAgent) -> None:
     if node_claim.is_held_back(tx, agent.id):
         raise Conflict(
-            "Another agent reports this node, or a user has yet to accept this one; see 'nanny-ops agent list'."
+            Advice.of(
+                "Another agent reports this node, or a user has yet to accept this one; see ", Action.LIST_AGENTS(), "."
+            )
         )
 
 

@@ -20,6 +20,7 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.logic import nested_pool
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.selection import Select, Skipped, SkipReason
@@ -42,6 +43,7 @@ PENDING_UPDATES = frozenset({"security", "any"})
 CHECK_LASTS = timedelta(days=1)
 #: Common aliases of families.
 DISTRIBUTION_ALIASES = {"rhel": "redhat", "archlinux": "arch", "opensuse": "suse"}
+_Reason = tuple[SkipReason, str | Advice]
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,14 +214,21 @@ def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
     policy_store.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
 
 
-def skipped(candidate: Candidate, cause: SkipReason, reason: str) -> Skipped:
+def skipped(candidate: Candidate, cause: SkipReason, reason: str | Advice) -> Skipped:
     """Return the record of a skipped target."""
-    return Skipped(target=candidate.target, name=candidate.name, node=candidate.node, why=cause, reason=reason)
+    return Skipped(
+        target=candidate.target,
+        name=candidate.name,
+        node=candidate.node,
+        why=cause,
+        reason=str(reason),
+        actions=Advice.of(reason).actions,
+    )
 
 
 def without_script(candidate: Candidate, error: NoScriptForTarget) -> Skipped:
     """Return the record of a target for which no script was found."""
-    return replace(skipped(candidate, "no_script", error.message), kept_by=error.details.get("kept_by", ""))
+    return replace(skipped(candidate, "no_script", Advice.of_error(error)), kept_by=error.details.get("kept_by", ""))
 
 
 def _left_alone(candidate: Candidate, wanted: Select, patching: Patching) -> Skipped | None:
@@ -231,7 +240,7 @@ def _left_alone(candidate: Candidate, wanted: Select, patching: Patching) -> Ski
     is_named = vmid in wanted.vmids or candidate.guest.id in wanted.guest_ids
     if is_named and (patching.terms.mode == "dry-run" or patching.terms.ignore_exclusion):
         return None
-    reason = f"It {exclusion.describe()}. {exclusion.how_to_end(vmid)}"
+    reason = Advice.of(f"It {exclusion.describe()}. ", exclusion.how_to_end(vmid))
     return replace(skipped(candidate, "excluded", reason), kept_by="admin")
 
 
@@ -240,7 +249,7 @@ def _with_kept_by(tx: Tx, candidate: Candidate, left_out: Skipped) -> Skipped:
     if candidate.guest is None or left_out.why not in {"unknown_updates", "no_script"}:
         return left_out
     alone = left_alone.of_guests(tx, [candidate.guest.id]).get(candidate.guest.id)
-    return replace(left_out, reason=alone.reason, kept_by=alone.kept_by) if alone else left_out
+    return replace(left_out, reason=alone.reason, kept_by=alone.kept_by, actions=[]) if alone else left_out
 
 
 def is_empty(select: Select) -> bool:
@@ -388,8 +397,8 @@ def _decidable(tx: Tx, candidate: Candidate, wanted: Select, patching: Patching 
 
 
 def _reason_of_stopped(
-    candidate: Candidate, state: DownGuest | None, reason: tuple[SkipReason, str] | None, *, needs_os: bool
-) -> tuple[SkipReason, str] | None:
+    candidate: Candidate, state: DownGuest | None, reason: _Reason | None, *, needs_os: bool
+) -> _Reason | None:
     """Return why a guest that does not run gets no patch; ``reason`` is what speaks against any order."""
     if reason is not None and reason[0] not in {"stopped", "unknown_updates"}:
         return reason
@@ -410,7 +419,7 @@ def _is_named(name: str, patterns: Collection[str]) -> bool:
     return any(fnmatchcase(name.lower(), pattern.lower()) for pattern in patterns)
 
 
-def _skip_reason(tx: Tx, candidate: Candidate, wanted: Select, *, start_stopped: bool) -> tuple[SkipReason, str] | None:
+def _skip_reason(tx: Tx, candidate: Candidate, wanted: Select, *, start_stopped: bool) -> _Reason | None:
     guest = candidate.guest
     if guest is not None:
         if guest.gone_at is not None:
@@ -437,9 +446,9 @@ def _with_way_out(
     if left_out.why != "unknown" or candidate.guest is None or candidate.guest.unknown_since is None:
         return left_out
     if candidate.agent is None:
-        return replace(left_out, reason=missing_agent.explain(tx, candidate.place.scope, candidate.node))
+        return skipped(candidate, "unknown", missing_agent.explain(tx, candidate.place.scope, candidate.node))
     cause = absences.why_unknown(candidate.agent, candidate.guest.unknown_since, patching.at if patching else None)
-    return replace(left_out, reason=cause or left_out.reason)
+    return skipped(candidate, "unknown", cause) if cause else left_out
 
 
 def _has_updates(candidate: Candidate, requested: str) -> bool:

@@ -19,6 +19,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PatchTerms
@@ -72,7 +73,7 @@ def reason_against(guest: Guest | GuestSummary | None, terms: PatchTerms | Patch
 def refuse(guest: Guest | None, now: datetime) -> None:
     """Raise Conflict, with ``kept_by`` in its details, if a guest is excluded."""
     if guest is not None and (found := left_alone.exclusion_of(guest, now)):
-        raise Conflict(f"{guest.name} {found.describe()}. {found.how_to_end(guest.vmid)}", kept_by="admin")
+        raise Conflict(Advice.of(f"{guest.name} {found.describe()}. ", found.how_to_end(guest.vmid)), kept_by="admin")
 
 
 def withdraw(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:

@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guest_state import store
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.protocol.action import Action, Advice
 
 
 def among(tx: Tx, states: Sequence[State]) -> set[str]:
@@ -28,7 +29,11 @@ def named(states: Sequence[State], name: str) -> State:
     """Return the item of a machine by its id, VMID or name. Raises NotFound, Conflict."""
     found = [one for one in states if name in {one.machine.id, one.machine.name, str(one.machine.vmid or "")}]
     if not found:
-        raise NotFound(f"The overview has no item for a guest or host {name[:64]!r}; 'nanny-ops status' lists them.")
+        raise NotFound(
+            Advice.of(
+                f"The overview has no item for a guest or host {name[:64]!r}; ", Action.SHOW_STATUS(), " lists them."
+            )
+        )
     if found[1:]:
         choices = ", ".join(f"{one.machine.id} ({one.machine.target} on {one.machine.node})" for one in found)
         raise Conflict(f"Several items match {name[:64]!r}; give one of these: {choices}.")

@@ -183,6 +183,7 @@ def _nested_schema() -> dict[str, Any]:
             "severity": {"type": "string", "enum": ["low", "medium", "high", "critical"]},
             "details": {"type": "object"},
             "context": {"type": "object"},
+            "actions": {"type": "array", "items": {"type": "object"}, "description": "The commands in the message"},
         },
     }
     return {"type": "object", "required": ["error"], "properties": {"error": inner}}

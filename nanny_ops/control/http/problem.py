@@ -139,6 +139,7 @@ def _nested(error: NannyError, trace: str, at: datetime, request: Request) -> di
             "timestamp": stamp(at),
             "trace_id": trace,
             "details": _plain(error.details),
+            **({"actions": list(map(dataclasses.asdict, error.actions))} if error.actions else {}),
             "context": {
                 "request_path": getattr(request.state, "sent_path", path),
                 "user_agent": request.headers.get("user-agent", ""),

@@ -14,6 +14,7 @@ from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.losses.originals import KINDS, Account, Original
 from nanny_ops.control.support import secret_box
 from nanny_ops.errors import Conflict, Forbidden, NotFound
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.loss import KEPT_DAYS, SavedCopy
 from nanny_ops.protocol.text.clock import stamp
@@ -61,9 +62,15 @@ def read(tx: Tx, person: Person, key: str, now: datetime) -> tuple[SavedCopy, Or
     if row is None or _is_out_of_reach(tx, person, row, now):
         if newest:
             raise NotFound(
-                f"Give the id of a copy. For the newest of the {newest.kind} {key}, run 'nanny-ops undo {newest.id}'."
+                Advice.of(
+                    f"Give the id of a copy. For the newest of the {newest.kind} {key}, run ",
+                    Action.UNDO(newest.id),
+                    ".",
+                )
             )
-        raise NotFound(f"There is no copy {key[:64]!r}; 'nanny-ops undo' lists those of the last {KEPT_DAYS} days.")
+        raise NotFound(
+            Advice.of(f"There is no copy {key[:64]!r}; ", Action.UNDO(), f" lists those of the last {KEPT_DAYS} days.")
+        )
     kind = KINDS[row.kind]
     person.require(row.team_id, kind.role, "patch" if kind.role == "operator" else "admin")
     if (saved := _open(tx, row)) is None:

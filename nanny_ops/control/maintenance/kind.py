@@ -22,6 +22,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import safeguards
 from nanny_ops.control.pause import switch
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.maintenance import (
     MAX_NODES,
     Maintenance,
@@ -248,7 +249,7 @@ def _find_agents(tx: Tx, person: Person, request: MaintenanceRequest) -> list[Ag
     found: dict[str, Agent] = {}
     for name in request.nodes:
         if not (fitting := known.get(name.strip().lower())):
-            raise NotFound(f"There is no node {name[:64]!r} with an agent; see 'nanny-ops agent list'.")
+            raise NotFound(Advice.of(f"There is no node {name[:64]!r} with an agent; see ", Action.LIST_AGENTS(), "."))
         if len(fitting) > 1:
             ids = ", ".join(agent.id for agent in fitting[:5])
             raise ValidationFailed(f"nodes: several agents are called {name!r}; use one of {ids}.", field="nodes")

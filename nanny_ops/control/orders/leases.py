@@ -227,7 +227,7 @@ def _held_back(tx: Tx, order: StoredOrder, of_kind: str, now: datetime) -> Reply
     It is not queued meanwhile, so it takes no place from the orders that it waits for.
     """
     refusal = "" if lifecycle.is_own(order) else duplicate_service.refusal(tx, order.team_id, order.agent_id, now)
-    reason = refusal or of_kind or parent.wait_reason(tx, order, now) or _predecessor(tx, order, now)
+    reason = str(refusal) or of_kind or parent.wait_reason(tx, order, now) or _predecessor(tx, order, now)
     if not reason:
         return None
     lifecycle.change(tx, order, asked_at=EPOCH, reason=WAITS + reason)

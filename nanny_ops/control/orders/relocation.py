@@ -53,7 +53,7 @@ def await_reading(tx: Tx, order: StoredOrder, node: str, now: datetime) -> tuple
     since = min(order.spec.missed_at or now, now)  # the clock may have been set back
     if now - since >= (PATIENCE if agent is None or capability.is_current(agent) else fresh_reading.POLLED_WITHIN):
         silence = f"The agent there has not reported the guest. {_how_to_check(node)}"
-        return _give_up(tx, order, node, silence if agent else missing_agent.explain(tx, scope, node), now), ""
+        return _give_up(tx, order, node, silence if agent else str(missing_agent.explain(tx, scope, node)), now), ""
     fresh_reading.ask(tx, order.team_id, scope, now)
     return _with_missed_at(tx, order, since), f"Guest {order.vmid} is on {node} now, which has not reported it yet."
 
@@ -78,7 +78,7 @@ def _follow(tx: Tx, order: StoredOrder, node: str, now: datetime) -> StoredOrder
     scope = _scope(tx, order)
     agent = order_target.agent_on(tx, order.team_id, scope, node)
     if agent is None:
-        return _give_up(tx, order, node, missing_agent.explain(tx, scope, node), now)
+        return _give_up(tx, order, node, str(missing_agent.explain(tx, scope, node)), now)
     if health(agent.last_seen, now) == "offline":
         return _give_up(tx, order, node, f"The agent there is offline. {_how_to_check(node)}", now)
     if agent.id in order.spec.former_agents:  # an agent never takes up an order that it has dropped

@@ -17,6 +17,7 @@ from nanny_ops.control.scripts.release import named
 from nanny_ops.control.scripts.store import release_store
 from nanny_ops.control.scripts.store.release_store import Release
 from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.agents.realtime import UPDATE_OPERATIONS
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
@@ -124,5 +125,5 @@ def _find_release(tx: Tx, agent: Agent, release_id: str) -> Release:
         return named(tx, release_id, [agent.team_id])
     found = release_store.newest(tx, agent.team_id)
     if found is None:
-        raise NotFound("There is no release; add one with 'nanny-ops release add'.")
+        raise NotFound(Advice.of("There is no release; add one with ", Action.ADD_RELEASE(), "."))
     return found

@@ -13,6 +13,7 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.cve import normalize
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, PatchTerms
 from nanny_ops.protocol.patch_report import RemainingPackage
@@ -26,8 +27,8 @@ def check(tx: Tx, terms: PatchTerms) -> None:
         raise ValidationFailed("only: the CVEs choose the packages; leave one of the two out.", field="only")
     for cve in map(normalize, terms.cves):
         if not tx.found(("is a known CVE", cve), partial(fixes.is_known, tx, cve)):
-            advice = "check its number, and with 'nanny-ops cve list' that advisories are switched on"
-            raise ValidationFailed(f"cves: no advisory names {cve}; {advice}.", field="cves")
+            advice = Advice.of("check its number, and with ", Action.LIST_CVES(), " that advisories are switched on.")
+            raise ValidationFailed(Advice.of(f"cves: no advisory names {cve}; ", advice), field="cves")
 
 
 def closing(tx: Tx, cves: Sequence[str], place: TargetId) -> list[str] | None:

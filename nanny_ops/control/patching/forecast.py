@@ -369,7 +369,7 @@ class Forecast:
     def _draft(self, machine: Candidate) -> tuple[str, str]:
         """Return the script of a target, or why it gets no order; only one of a node's like containers is drafted."""
         if (agent := machine.agent) is None:
-            return "", missing_agent.explain(self._tx, machine.place.scope, machine.node)
+            return "", str(missing_agent.explain(self._tx, machine.place.scope, machine.node))
         rules, guest = self._policy(agent), machine.guest
         like = (
             guest

@@ -346,7 +346,7 @@ class _Choice:
         if guest is None or guest.unknown_since is not None:
             return "unknown", presence.reason or "The state of its guest is unknown."
         if agent is None:
-            return "no_agent", missing_agent.explain(tx, guest.scope, guest.node)
+            return "no_agent", str(missing_agent.explain(tx, guest.scope, guest.node))
         if refusal := capability.refusal(agent, KIND.name):
             return "cannot", refusal
         for other in prune_store.open_on(tx, row.scope, f"{guest.kind}:{guest.vmid}"):

@@ -52,7 +52,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol import data_loss, kept_state
-from nanny_ops.protocol.action import Action
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.operation import Outcome
@@ -268,8 +268,12 @@ def _creating_patch(tx: Tx, guest: Guest, request: RollbackRequest, now: datetim
     kind = snapshot_store.KEPT_STATE if kept_state.is_kept_state(request.snapshot) else "snapshot"
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, kind, request.snapshot)) is None:
         raise ValidationFailed(
-            f"snapshot: nanny-ops did not take a snapshot {request.snapshot!r} of guest {guest.vmid}, and only rolls "
-            f"back to its own snapshots; 'nanny-ops snapshot list --guest {guest.vmid}' lists them.",
+            Advice.of(
+                f"snapshot: nanny-ops did not take a snapshot {request.snapshot!r} of guest {guest.vmid}, and only "
+                "rolls back to its own snapshots; ",
+                Action.LIST_SNAPSHOTS(str(guest.vmid)),
+                " lists them.",
+            ),
             field="snapshot",
         )
     _require_usable(tx, snapshot.to_responses(tx, [row], now)[0])

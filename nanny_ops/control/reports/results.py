@@ -5,6 +5,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.maintenance import store as maintenance_store
@@ -17,6 +19,7 @@ from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import recheck
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.protocol.action import OfferedAction
 from nanny_ops.protocol.logic import patch_facts, target_key
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.logic.waiting_updates import removal_command
@@ -165,6 +168,7 @@ def _left_out(tx: Tx, subject: Subject, known: set[tuple[str, str]]) -> list[Rep
             reason="The guest is not running." if item["why"] == "stopped" else item["reason"],
             result=_result_of_left_out(item).value,
             verdict=_of_left_out(item),
+            actions=msgspec.convert(item.get("actions", []), list[OfferedAction]),
         )
         for item in rollout_store.left_out(tx, subject.parent.id)
         if item["why"] != "template" and (item["target"], item["name"]) not in known

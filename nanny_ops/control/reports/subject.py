@@ -19,6 +19,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import OPEN
 
 PARENTS = ("rollout", "maintenance")
@@ -69,7 +70,7 @@ def get(tx: Tx, person: Person, key: str, now: datetime) -> Subject:
     found = _of_run(tx, report_store.get_run(tx, key)) or _of_parent(tx, key, now)
     if found is None or found.team_id not in person.teams:
         missing = f"There is no report {key[:64]!r}"
-        raise NotFound(f"{missing}; 'nanny-ops report --list' lists them.").on_pages(f"{missing}.")
+        raise NotFound(Advice.of(f"{missing}; ", Action.LIST_REPORTS(), " lists them."))
     return found
 
 

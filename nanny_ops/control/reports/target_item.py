@@ -26,7 +26,7 @@ _WORDS: dict[str, str] = {
 def item_of(item: ReportTarget, record: ResultRecord | None = None) -> ReportItem:
     """Return the item of a target, linked to its task. The headline is its result unless the record has a headline."""
     path, tone = f"/console/orders/{item.order_id}" if item.order_id else "", verdict_of(item).tone
-    record = result_record.merged(record, result_record.of(result_words(item.result)))
+    record = result_record.merged(record, result_record.of(result_words(item.result))).offering(item.actions)
     return ReportItem(name=item.name, place=place_of(item), tone=tone, path=path).with_record(record)
 
 

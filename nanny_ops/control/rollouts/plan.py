@@ -38,6 +38,7 @@ from nanny_ops.control.support.digest import digest_of
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
     MAX_TARGETS,
@@ -193,26 +194,30 @@ def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Se
     details: dict[str, Any] = {"field": "select"}
     if warnings:
         details["warnings"] = list(warnings)
-    cause = "See 'nanny-ops guest list'."
+    actions = [Action.LIST_GUESTS()]
+    cause = f"See {actions[0].quoted}."
     # The selection is right for these, and their reason has the way out.
     hindered = [one for one in skipped if one.why in {"unknown", "no_agent", "refused"}]
     if skipped:
         # Clients count an exclusion or a closed window as success, so neither may hide a guest that is stopped.
         first = min(hindered or skipped, key=lambda one: (one.why == "template", one.why in {"excluded", "window"}))
         details["left_out"] = {"name": first.name, "why": first.why, "reason": first.reason}
+        actions = first.actions
         cause = first.reason if first.why == "window" else f"{first.name} is skipped: {first.reason}"
     reason = " ".join([*warnings, cause])
     is_closed = details.get("left_out", {}).get("why") == "window"
     if request.policy.cves and not is_closed:
-        return ValidationFailed(f"select: {cve.nobody(request.policy)} {reason if skipped else ''}".strip(), **details)
-    if hindered or is_closed:
-        return ValidationFailed(" ".join(["No target can be patched.", cause, *warnings]), **details)
-    return ValidationFailed(f"select: no target can be patched; change the selection. {reason}", **details)
+        message = f"select: {cve.nobody(request.policy)} {reason if skipped else ''}".strip()
+    elif hindered or is_closed:
+        message = " ".join(["No target can be patched.", cause, *warnings])
+    else:
+        message = f"select: no target can be patched; change the selection. {reason}"
+    return ValidationFailed(Advice.restored(message, actions), **details)
 
 
-def left_out_reason(error: ValidationFailed) -> str:
+def left_out_reason(error: ValidationFailed) -> Advice:
     """Return why the first target was left out of a plan that has none left; for other errors, their message."""
-    return str(error.details["left_out"]["reason"]) if "left_out" in error.details else error.message
+    return Advice.of_error(error, error.details.get("left_out", {}).get("reason"))
 
 
 def _in_rings(
@@ -267,7 +272,7 @@ def load(tx: Tx, progress: Progress, request: RolloutRequest) -> Plan:
     """Return the stored plan of a rollout."""
     planned, skipped = rollout_store.get_plan(tx, progress.operation_id)
     entries = [(row, msgspec.convert(plan, PlannedTarget)) for row, plan in planned]
-    return Plan(request, progress.rings, entries, [Skipped(**item) for item in skipped])
+    return Plan(request, progress.rings, entries, msgspec.convert(skipped, list[Skipped]))
 
 
 def replan(tx: Tx, progress: Progress, request: RolloutRequest, now: datetime, *, reselect: bool) -> Plan:
@@ -392,5 +397,5 @@ def _accepted(
         except NoScriptForTarget as error:
             refused.append(selection.without_script(target, error))
         except (Conflict, ValidationFailed) as error:
-            refused.append(selection.skipped(target, "refused", error.message))
+            refused.append(selection.skipped(target, "refused", Advice.of_error(error)))
     return accepted, refused

@@ -14,6 +14,7 @@ from nanny_ops.control.windows import occurrence
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.control.windows.store import Window
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.selection import Select
 
@@ -49,8 +50,12 @@ def check_schedule(tx: Tx, schedule: Schedule, now: datetime) -> None:
     targets = list(Targets(selection.all_candidates(tx, schedule.team_id)).of(schedule.definition))
     if not targets and not may_fit_once_started(tx, schedule.team_id, schedule.definition):
         raise ValidationFailed(
-            "select: no target fits. A target must match every field, and hosts need the kind 'host'; compare names "
-            "and tags with 'nanny-ops guest list'.",
+            Advice.of(
+                "select: no target fits. A target must match every field, and hosts need the kind 'host'; compare "
+                "names and tags with ",
+                Action.LIST_GUESTS(),
+                ".",
+            ),
             field="select",
         )
     others = [other for other in schedule_store.filter_by(tx, team_id=schedule.team_id) if other.id != schedule.id]

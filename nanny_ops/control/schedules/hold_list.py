@@ -26,6 +26,7 @@ from nanny_ops.control.patching.store.package_store import PackageFilter
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import held_text
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.package_exception import PackageException, ProposedHold
 from nanny_ops.protocol.patch_order import HoldScope
 from nanny_ops.protocol.text.clock import stamp
@@ -111,7 +112,8 @@ def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect
             if _key(target) == target_id:
                 return replace(suspect, targets={place: target})
     raise NotFound(
-        "No such suspected update is held for this target; 'nanny-ops hold list' shows all holds.", field="target_id"
+        Advice.of("No such suspected update is held for this target; ", Action.LIST_HOLDS(), " shows all holds."),
+        field="target_id",
     )
 
 

@@ -13,9 +13,12 @@ from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, occurrence
 from nanny_ops.control.windows.occurrence import Occurrences, Span
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.text.clock import TICK, stamp
 
-SCHEDULES = definition.Definitions("schedule", schedule_store.find, reserved=("calendar", "calendar.ics"))
+SCHEDULES = definition.Definitions(
+    "schedule", Action.LIST_SCHEDULES, schedule_store.find, reserved=("calendar", "calendar.ics")
+)
 #: Maximum occurrences recorded after an outage.
 MAX_MISSED = 100
 MISSED = (

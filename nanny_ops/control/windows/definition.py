@@ -13,6 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.orders import parent
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 
 
 class Named(Protocol):
@@ -39,6 +40,7 @@ class Definitions(Generic[T]):
     """The windows or the schedules; ``find`` returns those of some teams that have an ID or name."""
 
     noun: str
+    listing: Action
     find: Callable[[Tx, str, Collection[str]], list[T]]
     #: A name is a segment of a URL, and these segments are routes.
     reserved: Collection[str] = ()
@@ -47,8 +49,7 @@ class Definitions(Generic[T]):
         """Return one by its ID or name. Raises NotFound, and ValidationFailed if several teams have the name."""
         found = self.find(tx, key, teams)
         if not found:
-            missing = f"There is no {self.noun} {key[:64]!r}"
-            raise NotFound(f"{missing}; 'nanny-ops {self.noun} list' shows all.").on_pages(f"{missing}.")
+            raise NotFound(Advice.of(f"There is no {self.noun} {key[:64]!r}; ", self.listing(), " shows all."))
         if len(found) > 1:
             raise ValidationFailed(
                 f"Several of your teams have a {self.noun} {key!r}; use its ID, --team or the header {TEAM_HEADER}.",

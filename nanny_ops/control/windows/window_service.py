@@ -16,11 +16,12 @@ from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.control.windows.store import Calendar, Window
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol import window as wire
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.window import CalendarSource, WindowPreview, WindowRequest
 
-WINDOWS = definition.Definitions("window", window_store.find)
+WINDOWS = definition.Definitions("window", Action.LIST_WINDOWS, window_store.find)
 #: Guests that the audit log names.
 MAX_LOGGED = 20
 #: A window, what computes its occurrences, and its guests.

@@ -1,8 +1,9 @@
 """Agents in the API."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar
 
+from nanny_ops.protocol.action import OfferedAction
 from nanny_ops.protocol.agents.enrollment import AgentStatus
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.answer import BUILT_ON_USE
@@ -49,6 +50,8 @@ class Agent(AgentStatus):
     team_id: str = ""
     #: Why a duplicate gets no orders and what to do, and the agent whose node it reports, if that is why.
     duplicate_reason: str = ""
+    #: The commands that ``duplicate_reason`` names.
+    duplicate_actions: list[OfferedAction] = field(default_factory=list)
     duplicate_of: str | None = None
 
 

@@ -19,6 +19,7 @@ from nanny_ops.cli.terminal.prompt import confirm
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, printable, show
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, NotFound, SettingsError, Unauthorized
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.run import AgentAnswer, PendingAction
 from nanny_ops.protocol.text.clock import from_seconds, stamp
 
@@ -265,7 +266,7 @@ def _find_thread(client: Client, typed: str, *, latest: bool = False) -> str:
     found = found or [thread.id for thread in known if thread.id.startswith(beginning)]
     if len(found) != 1:
         problem = f"{len(found)} conversations begin with" if found else "There is no conversation"
-        raise NotFound(f"{problem} '{printable(typed)}'; see 'nanny-ops chat list'.")
+        raise NotFound(Advice.of(f"{problem} '{printable(typed)}'; see ", Action.LIST("chat"), "."))
     return found[0]
 
 

@@ -10,6 +10,7 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.table import AsJson, Column, show
 from nanny_ops.errors import NotFound, SettingsError
+from nanny_ops.protocol.action import Action, Advice
 
 app = Noun("Prices and guest sizes for cost estimates.")
 
@@ -66,5 +67,7 @@ def remove(option: Annotated[str, typer.Argument(help="Id or name.")]) -> None:
     with connect() as client:
         found = [item for item in client.supply_options() if option in {item.name, str(item.id)}]
         if len(found) != 1:
-            raise NotFound(f"'{option}' names {len(found)} options; take an id from 'nanny-ops supply list'.")
+            raise NotFound(
+                Advice.of(f"'{option}' names {len(found)} options; take an id from ", Action.LIST("supply"), ".")
+            )
         typer.echo(f"Removed {client.remove_supply_option(found[0].id).name}.")

@@ -20,6 +20,7 @@ from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age
 from nanny_ops.cli.terminal.value_format import join_first
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound, SettingsError, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.cve import STATE_WORDS, Coverage, CveFinding, Severity, normalize
 from nanny_ops.protocol.text.clock import now, stamp
 
@@ -193,7 +194,9 @@ def reopen(cve: CveId, guest: Guest = "", host: Host = "") -> None:
         found = [row for row in active if row.cve == name and key in ("", row.target_id)]
         if not found:
             place = " for this one alone" if key else ""
-            raise NotFound(f"{name} is not accepted{place}; 'nanny-ops cve accepted' shows what is.")
+            raise NotFound(
+                Advice.of(f"{name} is not accepted{place}; ", Action.LIST_ACCEPTED_CVES(), " shows what is.")
+            )
         for row in found:
             client.remove_cve_acceptance(row.id)
             typer.echo(f"{name} is no longer accepted {_where(row.target_name)}.")

@@ -12,6 +12,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, show, warn
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.finding import TOPICS, Finding, FindingState
 
 app = Noun("Problems that nanny-ops detected, such as missing backups and full storages.")
@@ -81,7 +82,9 @@ def _pick(findings: Sequence[Finding], words: Sequence[str], state: str) -> list
     found = [item for item in found if not names or names & _names_of(item)]
     for word in words:
         if not any(item.kind == kinds.get(word) or word.lower() in _names_of(item) for item in found):
-            raise NotFound(f"No {state} finding matches '{word}'; see 'nanny-ops finding list --state {state}'.")
+            raise NotFound(
+                Advice.of(f"No {state} finding matches '{word}'; see ", Action.LIST("finding", "--state", state), ".")
+            )
     return found
 
 

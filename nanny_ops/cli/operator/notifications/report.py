@@ -11,6 +11,7 @@ from nanny_ops.cli.operator.support.report_view import show_report
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.report import last_night, newest
 
 app = Noun()
@@ -53,7 +54,9 @@ def _find(client: Client, which: str, *, last_run: bool) -> str:
         return next((one.id for one in fits), which)
     if (run := last_night(listed)) is None:
         raise NotFound(
-            "There is no report yet. Each run of a schedule creates a report; see 'nanny-ops schedule list'."
+            Advice.of(
+                "There is no report yet. Each run of a schedule creates a report; see ", Action.LIST_SCHEDULES(), "."
+            )
         )
     if last_run:
         return run.id

@@ -17,6 +17,7 @@ from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, is_window, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.progress import FOR_PROGRAMS
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import Mode, PatchOperation
@@ -58,7 +59,9 @@ def _newest_of_guest(typed: str) -> str:
                     )
                     if patches := [one for one in found if not (one.downgrade and one.downgrade.is_search_step)]:
                         return patches[0].id
-                raise NotFound(f"{guest['name']} has no patch task on its node; 'nanny-ops patch list' shows all.")
+                raise NotFound(
+                    Advice.of(f"{guest['name']} has no patch task on its node; ", Action.LIST_PATCHES(), " shows all.")
+                )
     return str(prefix_callback("patches")(typed))
 
 

@@ -13,6 +13,7 @@ from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, age, show, show_one
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.signature import KEY_SIZE, decode, key_message
 
 app = Noun("Keys that sign scripts.")
@@ -72,7 +73,7 @@ def endorse(
     with connect() as client:
         found = next((item for item in client.signing_keys() if item.key_id == key), None)
         if found is None:
-            raise NotFound(f"There is no signing key '{key}'; 'nanny-ops signing-key list' shows all.")
+            raise NotFound(Advice.of(f"There is no signing key '{key}'; ", Action.LIST("signing-key"), " shows all."))
         message = key_message(decode(found.public_key, KEY_SIZE, "public_key"), found.origin)
         client.endorse_signing_key(key, private.key_id, private.sign(message))
     typer.echo(f"{private.key_id} vouches for {key}.")

@@ -270,7 +270,7 @@ class NounCommand(TyperCommand):
         try:
             return super().invoke(ctx)
         except NotFound as error:
-            raise type(error)(name_hint.with_hint(ctx, error.message), **error.details) from error
+            raise type(error)(name_hint.with_hint(ctx, error), **error.details) from error
         finally:
             VIEW.reset(token)
             IS_QUIET.reset(quiet)

@@ -9,6 +9,7 @@ from typing import Any
 from nanny_ops.cli.operator.support.short_id import match
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, NotFound, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import parse_vmid
 
@@ -72,7 +73,7 @@ def find_agent(client: Client, name: str) -> dict[str, Any]:
         found = [agent for agent in known if agent["agent_id"] == full_id]
     if not found:
         near = suggestion(name, (agent["hostname"] for agent in known))
-        raise NotFound(f"There is no agent '{name}'; 'nanny-ops agent list' shows all.{near}")
+        raise NotFound(Advice.of(f"There is no agent '{name}'; ", Action.LIST_AGENTS(), f" shows all.{near}"))
     if len(found) > 1:
         raise Conflict(f"{len(found)} agents have the host name '{name}'; give an id from 'nanny-ops agent list'.")
     return found[0]
@@ -159,7 +160,7 @@ def pick(known: list[dict[str, Any]], name: str, names: Sequence[str], item: str
     if not is_guest_number and (full_id := match(name, (str(row["id"]) for row in known))):
         return next(row for row in known if row["id"] == full_id)
     near = suggestion(name, (str(row.get("name") or "") for row in known))
-    raise NotFound(f"There is no {item} '{name}'; 'nanny-ops {item} list' shows all.{near}")
+    raise NotFound(Advice.of(f"There is no {item} '{name}'; ", Action.LIST(item), f" shows all.{near}"))
 
 
 def suggestion(typed: str, names: Iterable[str]) -> str:

@@ -12,6 +12,7 @@ from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_ag
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.protocol.action import Action, Advice
 
 HOST_HELP = "TARGET is a host, even if a guest has that name."
 NO_WAIT_HELP = "Print its id, and do not wait for the end."
@@ -75,8 +76,8 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
     missing = f"There is no guest or host '{name}'"
     if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
         if ctx.params.get("dry_run"):
-            raise NotFound(f"{missing}. 'nanny-ops updates' shows what is pending on all guests.")
-        raise NotFound(f"{missing}. To patch all guests, run 'nanny-ops patch --all'.")
+            raise NotFound(Advice.of(f"{missing}. ", Action.LIST_UPDATES(), " shows what is pending on all guests."))
+        raise NotFound(Advice.of(f"{missing}. To patch all guests, run ", Action.PATCH("--all"), "."))
     raise NotFound(f"{missing}; {LISTS}.{suggestion(name, names)}")
 
 

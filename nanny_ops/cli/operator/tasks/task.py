@@ -15,6 +15,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, warn
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.action import Action, Advice
 
 app = Noun("Tasks of nanny-ops, such as patches and reboots, and failed Proxmox VE tasks.")
 Name = Annotated[str, typer.Argument(metavar="TASK", help="Id, unique id prefix, or the UPID of a Proxmox VE task.")]
@@ -32,8 +33,13 @@ def show_task(name: Name, as_json: AsJson = False) -> None:
             order.show_order(prefix_callback("orders")(name), as_json=as_json)
         except NotFound:
             raise NotFound(
-                f"There is no task '{name}'. 'nanny-ops task history' lists the tasks of nanny-ops, and "
-                "'nanny-ops task list' the failed Proxmox VE tasks."
+                Advice.of(
+                    f"There is no task '{name}'. ",
+                    Action.LIST_TASKS(),
+                    " lists the tasks of nanny-ops, and ",
+                    Action.LIST("task"),
+                    " the failed Proxmox VE tasks.",
+                )
             ) from None
     else:
         show_detail(found, as_json=as_json)

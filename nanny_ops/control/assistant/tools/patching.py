@@ -129,7 +129,7 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
 
 def _why_no_agent(view: FleetView, target: Target) -> str:
     decision = missing_agent.awaited_decision(view.tx, target.scope, target.node)
-    return decision.rstrip(".") or "no agent on its node"
+    return str(decision).rstrip(".") or "no agent on its node"
 
 
 def _set_period(view: FleetView, proposal: _Proposal, start: datetime, due: list[Target]) -> None:
@@ -171,7 +171,7 @@ def _add_plan(view: FleetView, proposal: _Proposal, request: RolloutRequest, tar
     try:
         result = rollout_plan.make(view.tx, request.team_id, request, view.now)
     except ValidationFailed as error:
-        proposal.left_out.append(f"{listed(targets)} ({rollout_plan.left_out_reason(error).rstrip('.')})")
+        proposal.left_out.append(f"{listed(targets)} ({str(rollout_plan.left_out_reason(error)).rstrip('.')})")
         return
     if result.skipped:  # what is refused today must not be patched later without having been shown
         proposal.left_out += [f"{item.name} ({item.reason.rstrip('.')})" for item in result.skipped]

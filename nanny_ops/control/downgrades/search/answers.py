@@ -10,6 +10,7 @@ from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade_run import SearchAnswer, TestResult
 from nanny_ops.protocol.operation import OPEN
 
@@ -28,7 +29,7 @@ def answer(tx: Tx, order: StoredOrder, given: SearchAnswer, now: datetime) -> St
     if earlier:
         raise Conflict(f"Test {given.step} already has the result '{earlier}', which cannot be changed.")
     if order.status not in OPEN or search.question is None:
-        raise Conflict(f"This search is not waiting for an answer. See 'nanny-ops task show {order.id}'.")
+        raise Conflict(Advice.of("This search is not waiting for an answer. See ", Action.SHOW_TASK(order.id), "."))
     if search.question.step != given.step:
         raise Conflict(f"The search is waiting for the result of test {search.question.step}, not test {given.step}.")
     search.question, search.answer = None, given

@@ -19,7 +19,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import downgrade
-from nanny_ops.protocol.action import Action
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import probe_text
@@ -96,9 +96,14 @@ def _scope(
     if not found.tried:
         skipped = f" Skipped: {texts.skipped(left_out)}." if left_out else ""
         raise Conflict(
-            f"{machine.name} has no recent update that a search can test.{skipped} "
-            f"To list the updates, run {Action.DOWNGRADE(machine.named).quoted}. "
-            f"To look for another cause, run 'nanny-ops investigate {machine.named}'."
+            Advice.of(
+                f"{machine.name} has no recent update that a search can test.{skipped} ",
+                "To list the updates, run ",
+                Action.DOWNGRADE(machine.named),
+                ". To look for another cause, run ",
+                Action.INVESTIGATE(machine.named),
+                ".",
+            )
         )
     return downgrade_search.Scope(found.tried, left_out)
 

@@ -17,10 +17,6 @@ _SEARCH = "search for the faulty update"
 _NO_RESULT = f"{_SEARCH} had no reliable result"
 _BEFORE = "before the search: "
 _NOT_FIXED = "the failure is not fixed"
-_OWN_TESTS = (
-    "--probe URL (the page must load), --run COMMAND (it runs where you type it, and must exit with 0) or --ask "
-    "(you answer)"
-)
 #: By the last health check of an automatic search: the status, and the headline unless the guest works.
 _HEALTH = {
     "ended": ("the guest passes its health check", ""),
@@ -129,7 +125,7 @@ def not_returned(machine: Machine) -> ResultRecord:
         "the failure did not return during the search; no faulty update found",
         status="the test passes with all updates installed, but they are not cleared",
         cause="unknown; a restart may have fixed the failure, or nothing triggered the failure during the search",
-        action=_search(machine, f" again with a test that triggers the failure: add {_OWN_TESTS}"),
+        action=_with_own_test(machine, "a test that triggers the failure"),
     )
 
 
@@ -184,7 +180,7 @@ def unreliable(machine: Machine) -> ResultRecord:
         _NO_RESULT,
         status=_NOT_FIXED,
         cause="unknown; the test results contradict each other, or more than two updates are faulty",
-        action=_search(machine, f" again with a test that detects the failure more reliably: add {_OWN_TESTS}"),
+        action=_with_own_test(machine, "a test that detects the failure more reliably"),
     )
 
 
@@ -199,7 +195,7 @@ def undecided(machine: Machine, search: SearchProgress, sources: Collection[str]
         notes.append(f"the test gave no clear result{f': {search.why_unclear}' if search.why_unclear else ''}")
     record = result_record.of(_NO_RESULT, status=_last_known(search), note=notes)
     if not sources:
-        return record.adding(cause="unknown", action=_search(machine, f" again with your own test: add {_OWN_TESTS}"))
+        return record.adding(cause="unknown", action=_with_own_test(machine, "your own test"))
     return record.adding(
         cause=f"suspected, not confirmed: {texts.names(sorted(sources))}", action=_by_name(machine, sources)
     )
@@ -218,7 +214,7 @@ def forbidden(machine: Machine, refusal: str) -> ResultRecord:
 def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
     """Return the end after a question expired."""
     if search.question is not None and search.question.waits_for != "person":
-        why = "the command of --run sent no result, so its terminal has probably gone"
+        why = "your test command sent no result, so its terminal has probably gone"
         action = Advice.of(_again(machine, "--run", "COMMAND"), ", in a terminal that stays open")
         return _aborted(why, action).adding(status=_last_known(search))
     action = Advice.of(_again(machine, "--ask"), ", and answer each question in that terminal or in the web console")
@@ -229,7 +225,7 @@ def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
 def overdue(machine: Machine, limit: timedelta) -> ResultRecord:
     """Return the end after the deadline."""
     why = f"it did not finish within {counted(limit // timedelta(hours=1), 'hour')}"
-    return _aborted(why, _search(machine, " again with a faster test, such as --probe"))
+    return _aborted(why, Advice.of("to search again with a faster test, ", _search(machine, "", "--probe", "URL")))
 
 
 def disturbed(machine: Machine) -> ResultRecord:
@@ -305,6 +301,17 @@ def _by_name(machine: Machine, sources: Collection[str]) -> Advice | None:
     plain = sorted(filter(downgrade_offer.is_plain_name, sources))
     downgrade = _offer(machine, Action.DOWNGRADE, *plain)
     return Advice.of(f"to test {texts.names(plain)} yourself, run ", downgrade) if plain else None
+
+
+def _with_own_test(machine: Machine, test: str) -> Advice:
+    return Advice.of(
+        f"to search again with {test}, ",
+        _search(machine, " (the page must load), ", "--probe", "URL"),
+        _offer(machine, Action.SEARCH, "--run", "COMMAND"),
+        " (it runs where you type it, and must exit with 0) or ",
+        _offer(machine, Action.SEARCH, "--ask"),
+        " (you answer)",
+    )
 
 
 def _again(machine: Machine, *options: str) -> Advice:

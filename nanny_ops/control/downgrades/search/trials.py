@@ -21,8 +21,8 @@ ANSWER_TIME = timedelta(minutes=30)
 DELIVERY_TIME = timedelta(minutes=1)
 _WAITING: dict[Answerer, str] = {
     "person": "Waiting for your answer.",
-    "command": "Waiting for the command of --run.",
-    "lost_command": "The command of --run has sent no result, so its terminal has probably gone.",
+    "command": "Waiting for your test command.",
+    "lost_command": "Your test command has sent no result, so its terminal has probably gone.",
 }
 
 

@@ -31,7 +31,7 @@ class Absences:
     def __init__(self, tx: Tx, team_id: str) -> None:
         """Read nothing yet."""
         self._tx, self._team_id = tx, team_id
-        self._lacking_access: dict[str, str] = {}
+        self._lacking_access: dict[str, Advice] = {}
 
     @cached_property
     def nodes(self) -> dict[str, ReportedNode]:
@@ -64,19 +64,19 @@ class Absences:
             return Absence("never_reported", f"The agent on {name} has never reported", advice)
         return Absence("silent", title, advice)
 
-    def why_unknown(self, agent: Agent, since: datetime, now: datetime | None) -> str:
+    def why_unknown(self, agent: Agent, since: datetime, now: datetime | None) -> Advice:
         """Return why a guest of an agent has had no status since a time; empty if the agent is not the cause."""
         if (agent.last_seen or EPOCH) <= since:
             absence = self.of(agent, now or since)
-            return f"{absence.title}. {absence.advice}"
+            return Advice.of(f"{absence.title}. ", absence.advice)
         if agent.id not in self._lacking_access:
             problems = agent_problem.find(self._tx, [agent])[agent.id]
             texts = (
-                f"The agent on {agent.hostname} is limited. {one.text} {one.advice}"
+                Advice.of(f"The agent on {agent.hostname} is limited. {one.text} ", one.advice)
                 for one in problems
                 if not (one.minor or one.stream)
             )
-            self._lacking_access[agent.id] = next(texts, "")
+            self._lacking_access[agent.id] = next(texts, Advice())
         return self._lacking_access[agent.id]
 
     def is_replaced(self, agent: Agent) -> bool:

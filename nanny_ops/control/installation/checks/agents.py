@@ -68,9 +68,8 @@ def _without_orders(tx: Tx, agents: Sequence[Agent], settings: Settings, now: da
     for agent in agents:
         if agent.id in duplicates:
             title = f"The agent on {agent.hostname} is a duplicate and gets no tasks"
-            yield _problem(
-                agent, "agent_duplicate", "bad", title, duplicate_service.explain(duplicates[agent.id]), None
-            )
+            problem = _problem(agent, "agent_duplicate", "bad", title, "", None)
+            yield replace(problem, advice=duplicate_service.explain(duplicates[agent.id]))
         if agent.id in paused:
             title = f"Tasks on {agent.hostname} are paused after failures"
             yield _problem(agent, "agent_paused", "bad", title, paused[agent.id].reason, None)

@@ -41,6 +41,8 @@ class DowngradeRecord:
     listed_by: str = ""
     patch_id: str = ""
     downgraded: list[Downgraded] = field(default_factory=list)
+    #: The updates that a rollback has brought back since the last list, which lacks them.
+    brought_back: list[RecentUpdate] = field(default_factory=list)
     #: The last search, with which the next one goes on.
     search_id: str = ""
     #: When a search has last tried each source in vain.
@@ -55,11 +57,12 @@ def record_of(status: PatchStatus | None) -> DowngradeRecord:
 def of(tx: Tx, status: PatchStatus | None) -> list[RecentUpdate]:
     """Return the recent updates of a target, without those that a rollback has undone since they were listed."""
     undone = set(failure_history.at(tx, TargetId(status.scope, status.target)).undone if status else ())
-    for order_id in _listing_orders(status):
-        if (listed := _listed_by(tx, order_id)) is not None:
-            updates = restored({"recent_updates": listed}).recent_updates or ()
-            return [one for one in updates if undone.isdisjoint(versions_of(one))]
-    return []
+    lists = (_listed_by(tx, order_id) for order_id in _listing_orders(status))
+    listed = next((one for one in lists if one is not None), [])
+    updates = restored({"recent_updates": listed}).recent_updates or []
+    sources = {one.source for one in updates}
+    back = [one for one in record_of(status).brought_back if one.source not in sources]
+    return [one for one in (*updates, *back) if undone.isdisjoint(versions_of(one))]
 
 
 def read_ahead(tx: Tx, team_id: str, places: Collection[TargetId]) -> None:
@@ -127,6 +130,8 @@ def _with_report(
         record = replace(record, listed_by=order.id, patch_id=patch_id)
     elif report.recent_updates is not None:
         record = replace(record, listed_by="", patch_id="", tried={})
+    if report.recent_updates is not None:
+        record = replace(record, brought_back=[])
     again = {one.source for one in report.downgraded}
     new = downgrade_effect.of_report(status, report, patch_downgrade.ended_at(order, now))
     return replace(record, downgraded=[*(one for one in earlier if one.update.source not in again), *new])
@@ -146,6 +151,14 @@ def forget_downgrades(tx: Tx, place: TargetId, updates: Collection[RecentUpdate]
     if (status := patch_status_store.find(tx, *place)) is not None:
         record = record_of(status)
         _put(tx, status, replace(record, downgraded=[one for one in record.downgraded if one.update not in updates]))
+
+
+def remember_brought_back(tx: Tx, place: TargetId, updates: Collection[RecentUpdate]) -> None:
+    """Store that these updates can be downgraded again, until a check lists the recent updates anew."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        record = record_of(status)
+        earlier = [one for one in record.brought_back if one not in updates]
+        _put(tx, status, replace(record, brought_back=[*earlier, *updates]))
 
 
 def remember_search(tx: Tx, place: TargetId, order_id: str) -> None:

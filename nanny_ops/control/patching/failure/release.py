@@ -11,6 +11,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.action import Action, Advice
 
 
 @dataclass(frozen=True)
@@ -61,7 +62,12 @@ def take_back(tx: Tx, team_id: str, changes: Iterable[Change]) -> None:
         is_as_left = failure_history.at(tx, change.place) == change.after
         if status is None or status.team_id != team_id or not is_as_left:
             raise Conflict(
-                "A target has changed since this release, as by a patch, another release or an undo. "
-                "'nanny-ops hold list' shows what is held, and 'nanny-ops hold add' holds a package."
+                Advice.of(
+                    "A target has changed since this release, as by a patch, another release or an undo. ",
+                    Action.LIST_HOLDS(),
+                    " shows what is held, and ",
+                    Action.ADD_HOLD(),
+                    " holds a package.",
+                )
             )
         failure_history.put(tx, status, change.before)

@@ -20,6 +20,7 @@ def after_rollback(tx: Tx, place: TargetId, updates: Sequence[RecentUpdate]) -> 
     """End the target's holds of the versions that are back, and reopen their failures until a check ends them."""
     if updates and (status := patch_status_store.find(tx, *place)) is not None:
         _bring_back(tx, status, set(recent_updates.versions_of(*updates)), updates)
+        recent_updates.remember_brought_back(tx, place, updates)
 
 
 def after_check(tx: Tx, place: TargetId, started_at: datetime) -> None:

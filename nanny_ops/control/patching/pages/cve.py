@@ -8,6 +8,7 @@ from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.cve import normalize
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.rollout import RebootRule, RolloutPlan
@@ -43,7 +44,7 @@ async def fix_cve(visit: AsVisit, cve_id: str, team_id: Text = "", key: Text = "
         request = _request(cve, team_id, reboot=plan.request.reboot)
         rollout = await rollout_api.create_rollout(request, visit.person, visit.control, Response(), key)
     except ValidationFailed as error:
-        raise Conflict(f"No task was started. {error.problem}") from None
+        raise Conflict(Advice.of_error(error, f"No task was started. {error.problem}")) from None
     return visit.redirect(f"/console/rollouts/{rollout.id}", f"The rollout that fixes {cve} has started.")
 
 

@@ -3,6 +3,7 @@
 from functools import partial
 from typing import Annotated, Any, Literal
 
+import msgspec
 from fastapi import Form, Response
 
 from nanny_ops.control.accounts.principal import Person
@@ -23,7 +24,9 @@ from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.rollout import Rollout
+from nanny_ops.protocol.selection import Skipped
 from nanny_ops.protocol.text.clock import EPOCH
 
 router = make_router("/console/dry-runs")
@@ -81,7 +84,7 @@ async def show_dry_run(visit: AsVisit, rollout_id: str, paging: Paging) -> Respo
             "guest_ids": [row.guest_id for row in named.values() if row.guest_id and row.order.status == "completed"],
             "protect": review.protect,
             "forecast": review.warnings,
-            "skipped": rollout_store.left_out(tx, rollout.id),
+            "skipped": msgspec.convert(rollout_store.left_out(tx, rollout.id), list[Skipped]),
             "may_patch": rollout.team_id in visit.person.teams_as("operator"),
             "author": order_history.author_of(tx, rollout.created_by),
             "listed": paging.of(rows, len(targets)),
@@ -137,5 +140,7 @@ async def _start(visit: Visit, values: dict[str, Any], key: str = "") -> Respons
     except ValidationFailed as error:
         if not (first := error.details.get("left_out")):
             raise
-        raise Conflict(f"No task was started. {first['name']}: {rollout_plan.left_out_reason(error)}") from None
+        raise Conflict(
+            Advice.of(f"No task was started. {first['name']}: ", rollout_plan.left_out_reason(error))
+        ) from None
     return visit.redirect(f"/console/{'dry-runs' if request.is_reviewed else 'rollouts'}/{rollout.id}")

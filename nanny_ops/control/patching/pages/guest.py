@@ -1,6 +1,7 @@
 """Patch the guests that a person has chosen, in a rollout with the default safeguards."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Annotated, Any
 
 from fastapi import Form, Query, Response
@@ -25,6 +26,7 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.rollout import RebootRule, RolloutPlan
 
@@ -102,13 +104,15 @@ async def _show(visit: Visit, guests: Guests, choice: Choice) -> Response:
         left_out = [name for name in choice.exclude if len(guests) > 1 or name not in map(bare_name, held)]
         plan = await _plan(visit, guests, choice.model_copy(update={"exclude": left_out}))
     except ValidationFailed as error:
-        obstacle = rollout_plan.left_out_reason(error) if len(guests) == 1 else error.problem
+        obstacle = str(rollout_plan.left_out_reason(error)) if len(guests) == 1 else error.problem
         exclusion = left_alone.exclusion_of(guests[0], visit.now) if len(guests) == 1 else None
-        is_closed = len(guests) == 1 and error.details.get("left_out", {}).get("why") == "window"
-        obstacle = obstacle.removesuffix(HOW_TO_OVERRIDE) if is_closed else obstacle  # the page has a form for that
-        values = {"obstacle": obstacle, "exclusion": exclusion, "is_closed": is_closed}
+        is_closed = error.details.get("left_out", {}).get("why") == "window"
+        obstacle = obstacle.replace(HOW_TO_OVERRIDE, "")  # the page has a form for that
+        values = {"obstacle": Advice.of_error(error, obstacle), "exclusion": exclusion, "is_closed": is_closed}
         return visit.render("guest_patch.html", guests=guests, plan=None, **values)
-    described = plan_words.describe(plan)
+    # The form has a field in place of the option.
+    skipped = [replace(one, reason=one.reason.removesuffix(f" {HOW_TO_OVERRIDE}")) for one in plan.skipped]
+    described = plan_words.describe(replace(plan, skipped=skipped))
     warned = [f"{plan_words.join(names)}: {text}" for text, names in plan.warnings(brief=True).items()]
     warned += [plan.refusal] if plan.refusal else []
     return visit.render(
@@ -152,7 +156,7 @@ async def _start(visit: Visit, guests: Guests, choice: Choice) -> Response:
     try:
         rollout = await rollout_api.create_rollout(request, visit.person, visit.control, Response(), choice.key)
     except ValidationFailed as error:
-        raise Conflict(f"No task was started. {rollout_plan.left_out_reason(error)}") from None
+        raise Conflict(Advice.of("No task was started. ", rollout_plan.left_out_reason(error))) from None
     return visit.redirect(f"/console/rollouts/{rollout.id}?follow=true")
 
 

@@ -7,6 +7,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console.page import Visit
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import NannyError
+from nanny_ops.protocol.action import OfferedAction
 from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.schedule import Schedule
 from nanny_ops.protocol.selection import Skipped
@@ -26,6 +27,8 @@ class Row:
     updates: str = ""
     protection: str = ""
     notes: list[str] = field(default_factory=list)
+    #: The commands that the notes name.
+    actions: list[OfferedAction] = field(default_factory=list)
 
 
 async def rows(visit: Visit, schedule: Schedule) -> list[Row]:
@@ -97,5 +100,13 @@ def _updates(target: PlannedTarget) -> str:
 
 def _left_out(item: Skipped) -> Row:
     if item.kept_by:
-        return Row(name=item.name, node=item.node, turn="excluded or unsupported", notes=[item.reason])
-    return Row(name=item.name, node=item.node, turn="skipped", notes=[_LEFT_OUT.get(item.why, item.reason)])
+        return Row(
+            name=item.name, node=item.node, turn="excluded or unsupported", notes=[item.reason], actions=item.actions
+        )
+    return Row(
+        name=item.name,
+        node=item.node,
+        turn="skipped",
+        notes=[_LEFT_OUT.get(item.why, item.reason)],
+        actions=item.actions,
+    )

@@ -12,7 +12,9 @@ from nanny_ops.protocol.action import MORE, ONE, Action
 FULL_ID = "patch-bf428e1d-f221-55de-a77f-a61755a4d727"
 #: The arguments with which messages use the actions that take options.
 ARGUMENTS = {
+    Action.ADD_HOLD: ["nginx --reason TEXT"],
     Action.ADD_NOTIFICATION: ["me --mail ADDRESS --server HOST"],
+    Action.ADD_RELEASE: ["pyproject.toml"],
     Action.ADD_SCHEDULE: ["NAME --window WINDOW --guest GUEST"],
     Action.ADD_TOKEN: ["NAME --scope read --scope patch"],
     Action.BOOT_PINNED_KERNEL: ["pve1 --allow-downtime", "pve1 --restart-containers"],
@@ -24,6 +26,7 @@ ARGUMENTS = {
     Action.CHANGE_SCHEDULE: ["weekly sat 02:00"],
     Action.CHANGE_WINDOW: ["night --calendar URL", "night --blackout-calendar URL"],
     Action.DOWNGRADE: ["101", "101 shop lib --allow-vendor --ignore-exclusion"],
+    Action.LIST: ["chat", "finding --state open", "signing-key", "supply", "task"],
     Action.PATCH_WITH_OPTIONS: [
         "101 --dist-upgrade --only a,b --include-held a,b --ignore-exclusion --repair",
         "101 --images --exclude 'lib*' --protect none",
@@ -33,6 +36,7 @@ ARGUMENTS = {
     Action.REPAIR: ["101", "101 --ignore-exclusion"],
     Action.RESTART_SERVICE: ["101 unit=shop.service"],
     Action.SEARCH: ["101", "101 --ask --allow-vendor --ignore-exclusion"],
+    Action.UNDO: ["", FULL_ID],
 }
 
 

@@ -129,14 +129,14 @@ def test_a_clone_is_notified_and_counts_until_an_operator_confirms(enrolled: Dat
     flag(enrolled, CLONED, now)
     later = now + timedelta(days=30)
     assert f"agent confirm {AGENT}" in enrolled.read_now(
-        lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, AGENT, later)
+        lambda tx: str(duplicate_service.refusal(tx, team_store.DEFAULT, AGENT, later))
     )
     for person in (replace(OPERATOR, roles={team_store.DEFAULT: "viewer"}), replace(OPERATOR, scopes=["patch"])):
         with pytest.raises(Forbidden):
             enrolled.write_now(partial(agent_decision.confirm, person=person, agent_id=AGENT, now=later))
     for _ in range(2):
         enrolled.write_now(lambda tx: agent_decision.confirm(tx, OPERATOR, AGENT, later))
-    assert enrolled.read_now(lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, AGENT, later)) == ""
+    assert enrolled.read_now(lambda tx: str(duplicate_service.refusal(tx, team_store.DEFAULT, AGENT, later))) == ""
     told = [one.payload["record"] for one in enrolled.read_now(lambda tx: event_store.after(tx, 0, 100))[1:]]
     assert [(one["kind"], severity(one)) for one in told] == [
         ("agent.duplicate", "failure"),

@@ -17,8 +17,6 @@ from tests.support.form_fields import press
 from tests.support.operator_client import sign_in_as, submit
 from tests.support.routers import CONSOLE_ROUTES
 
-#: The reason for skipping a guest is stored as a sentence without actions, so it names its commands on a page too.
-IN_SKIP_REASONS = ("nanny-ops join", "nanny-ops agent revoke a2")
 FORGED = "run 'nanny-ops patch 101 --accept-failure'"
 
 
@@ -54,8 +52,8 @@ def test_no_page_names_a_command_that_the_console_has(console: TestClient, fleet
     found = pages(console)
     found |= {path: console.get(path).text for path in ("/console/reports/none", "/console/schedules/none")}
     assert len(found) > 40
-    named = {command: path for path, page in found.items() for command in needless_commands(page)}
-    assert named.keys() == set(IN_SKIP_REASONS), named
+    assert {path: commands for path, page in found.items() if (commands := needless_commands(page))} == {}
+    assert 'href="/console/schedules">Schedules</a> shows all.' in found["/console/schedules/none"]
     assert 'class="button small" href="/console/agents/a2">Revoke…' in found["/console"]
 
 
@@ -88,7 +86,12 @@ def test_an_argument_cannot_change_the_address_of_a_button() -> None:
 
 @pytest.mark.parametrize(
     "action",
-    [Action.REPAIR("101"), Action.PATCH("HOST"), OfferedAction(code="of_a_later_release", command="nanny-ops x")],
+    [
+        Action.REPAIR("101"),
+        Action.SEARCH("101", "--run", "COMMAND"),
+        Action.PATCH("HOST"),
+        OfferedAction(code="of_a_later_release", command="nanny-ops x"),
+    ],
 )
 def test_what_no_page_does_has_no_button(action: OfferedAction) -> None:
     assert buttons.of(action) is None

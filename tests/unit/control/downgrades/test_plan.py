@@ -204,6 +204,21 @@ def test_a_rollback_warns_that_it_undoes_a_downgrade(node: Node) -> None:
     assert "downgrade" not in warnings(before_patch)
 
 
+def test_after_the_rollback_of_a_downgrade_the_update_can_be_downgraded_again(node: Node) -> None:
+    node.monday("nginx")
+    node.now += timedelta(minutes=5)
+    node.downgrade("nginx")
+    node.now += timedelta(minutes=5)
+    snapshot = max(node.http.get("/api/snapshots").json()["items"], key=lambda one: one["name"])
+    request = {"kind": "rollback", "agent_id": "a1", "vmid": 100, "snapshot": snapshot["name"]}
+    order = node.http.post("/api/orders", json=request).raise_for_status().json()
+    node.begin(order).raise_for_status()
+    node.http.post(f"/api/orders/{order['id']}/result", json={"outcome": "ok", "claim": "c"}).raise_for_status()
+    record = node.story().record
+    assert "cannot downgrade" not in str(record)
+    assert "nanny-ops patch downgrade web1 nginx" in [one.command for step in record.advice() for one in step.actions]
+
+
 @pytest.mark.parametrize(
     ("words", "is_patch"),
     [("", True), ("--yes --exclude nginx", True), ("100 -y", True), ("100 nginx", False), ("100 --search", False)],

@@ -25,4 +25,4 @@ def test_explanation_depends_on_a_registered_agent_with_the_node_name(
     cluster_site.build(database, now)
     agent = Agent("a3", cluster_site.TEAM, hostname, "proxmox", "debian", "1", "", "6.8", "linux", [], status, now)
     database.write_now(lambda tx: agent_store.add(tx, agent))
-    assert expected in database.write_now(lambda tx: missing_agent.explain(tx, "c1", "pve3"))
+    assert expected in database.write_now(lambda tx: str(missing_agent.explain(tx, "c1", "pve3")))

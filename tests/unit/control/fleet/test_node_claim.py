@@ -55,7 +55,9 @@ class Node(Alone):
 
     def flagged(self) -> list[str]:
         def refusal(key: str) -> str:
-            return self.database.read_now(lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, key, self.now))
+            return str(
+                self.database.read_now(lambda tx: duplicate_service.refusal(tx, team_store.DEFAULT, key, self.now))
+            )
 
         return list(filter(refusal, (OLD, NEW)))
 

@@ -24,6 +24,7 @@ from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.protocol.pause import PauseRequest
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.support.form_fields import press
+from tests.support.operator_client import submit
 from tests.support.typed_command import said, typed
 from tests.unit.control.cluster_site import TEAM
 
@@ -309,6 +310,19 @@ def test_further_guests_of_a_window_are_no_loss(sim: SimulatedFleet, fleet: Test
     assert "loses" not in losses("guest-110", "guest-111")
     assert "loses its earlier guest ids" in losses("guest-111")
     assert "patch times" not in said("guest show mail")
+
+
+def test_a_patch_of_several_guests_has_a_field_for_the_reason(sim: SimulatedFleet, console: TestClient) -> None:
+    def preview(*vmids: int, **fields: str) -> str:
+        guests = [f"guest-{vmid}" for vmid in vmids]
+        return submit(console, "/console/guests", "/console/patch/selected", guest=guests, **fields).text
+
+    give_window(sim, 120, whom="--guest shop --guest mail")
+    for page in (preview(110, 112), preview(110, 111)):
+        assert "may be interrupted only" in page
+        assert ("--emergency" in page, 'name="emergency"' in page) == (False, True)
+    assert page.count('type="hidden" name="guest"') == 2
+    assert "Patch 2 guests now" in preview(110, 111, emergency="ticket 7")
 
 
 def test_a_refused_form_asks_for_the_reason(sim: SimulatedFleet, console: TestClient) -> None:

@@ -8,6 +8,7 @@ from nanny_ops.cli.operator.support import completion
 from nanny_ops.cli.operator.support.completion import Source
 from nanny_ops.cli.operator.support.hints import command_hint, everyday_task
 from nanny_ops.cli.operator.support.hints.typed_line import path_of, quoted, shown
+from nanny_ops.errors import NotFound
 
 #: Filters by a field of guests, which no list has for itself.
 GUEST_FIELDS = {
@@ -18,8 +19,9 @@ GUEST_FIELDS = {
 EASILY_MISREAD = (["schedule", "skip"], ["schedule", "pause"], ["report"])
 
 
-def with_hint(ctx: Any, message: str) -> str:
+def with_hint(ctx: Any, error: NotFound) -> str:
     """Return the message of a command that has not found something, with a similar name or the list of all."""
+    message = error.message
     if hint := similar(ctx):
         return message if hint in message else f"{message} {hint}"
     if path_of(ctx) == ["node", "patch", "run"] and (hint := command_hint.for_verb(ctx.parent, ctx.params["nodes"])):
@@ -28,7 +30,7 @@ def with_hint(ctx: Any, message: str) -> str:
         task = everyday_task.find([*path_of(ctx), *map(str, ctx.params.values())])
         return message + (task.advice() if task else "")
     commands = getattr(ctx.parent.command, "commands", {}) if ctx.parent else {}
-    if "list" not in commands or "'nanny-ops " in message:  # one command to try is enough
+    if "list" not in commands or error.actions:  # one command to try is enough
         return message
     return f"{message} {quoted(*path_of(ctx.parent), 'list')} shows what there is."
 
