@@ -7,6 +7,8 @@ from annotated_types import Ge, Le, MaxLen
 
 #: Maximum number of packages of a target, and of characters in the row of one.
 MAX_PACKAGES, MAX_ROW = 20_000, 1000
+#: Maximum number of kernels in a report, and of CVEs that one changelog names as fixed.
+MAX_KERNELS, MAX_FIXES = 12, 2000
 Word = Annotated[str, MaxLen(64)]
 Name = Annotated[str, MaxLen(255)]
 
@@ -42,6 +44,27 @@ class InstalledPackage(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
+class KernelChangelog:
+    """A Proxmox kernel that runs, is installed or is offered as an update, with the fixes that its changelog names."""
+
+    #: The package that has this kernel, or that brings an offered one.
+    package: Name
+    #: The Debian version of the source, as ``6.8.12-22``.
+    version: Word
+    #: As ``uname -r``; empty if unknown.
+    release: Name = ""
+    is_running: bool = False
+    #: A kernel that is neither installed nor running is an offered one.
+    is_installed: bool = False
+    #: Whether the next boot uses it, which a pin decides too.
+    boots_next: bool = False
+    #: The CVEs that the changelog proves fixed; it proves nothing about any other.
+    fixes: Annotated[list[Word], MaxLen(MAX_FIXES)] = field(default_factory=list)
+    #: Why the changelog could not be read; empty if it was read.
+    unread: Name = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class InstalledReport:
     """What a patch script has found installed at its end."""
 
@@ -57,6 +80,8 @@ class InstalledReport:
     in_container: bool = False
     #: Whether the script could see which files the processes use.
     processes_read: bool = False
+    #: Empty in a container, on a machine without Proxmox's kernels, and in a stored report.
+    kernels: Annotated[list[KernelChangelog], MaxLen(MAX_KERNELS)] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
