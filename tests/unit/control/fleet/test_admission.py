@@ -199,7 +199,7 @@ def test_a_refused_patch_names_the_agent_that_waits_to_be_confirmed(home: Cluste
     assert next_step in skipped["reason"]
     assert next_step in home.api.post("/api/tools/patch_targets", json={"targets": ["903"]}).json()["summary"]
     console.post("/console/sign-in", data={"email": EMAIL, "password": PASSWORD})  # its session has expired
-    assert f"on the page of the agent {late}" in console.get(f"/console/guests/{home.stored()[903].id}").text
+    assert f'href="/console/agents/{late}">Confirm…' in console.get(f"/console/guests/{home.stored()[903].id}").text
 
 
 def test_a_refused_patch_recommends_none_of_several_agents_that_wait(home: Cluster) -> None:
