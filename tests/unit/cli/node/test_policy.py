@@ -130,7 +130,10 @@ def test_a_command_belongs_to_an_investigation(tmp_path: Path, target: str, reas
     assert bool(found) == bool(reason)
 
 
-@pytest.mark.parametrize(("text", "warns"), [("", True), ("\ufeff\r\n", True), ("# all patches\n", False)])
+@pytest.mark.parametrize(
+    ("text", "warns"),
+    [("", True), ("\ufeff\r\n", True), ("# all patches\n", True), ('operations = ["patch", "investigation"]', False)],
+)
 def test_an_empty_file_allows_patches_with_a_warning(tmp_path: Path, capsys: Any, text: str, warns: bool) -> None:
     _, found = show(tmp_path, capsys, text)
     assert (found["changes_allowed_now"], found["operations"]) == (True, ["investigation", "patch"])
