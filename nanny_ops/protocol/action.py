@@ -83,7 +83,7 @@ class Action(Enum):
     LIST_WINDOWS = "window list"
     PATCH = "patch {}"
     PATCH_ALL = "patch --all"
-    PATCH_NODES = "node patch {}"
+    PATCH_NODES = "node patch {} ..."
     PATCH_NODES_WITH_TRIAL = "node patch {} --kernel-trial"
     PATCH_WITH_OPTIONS = "patch {} ..."
     REBOOT = "reboot {}"
@@ -116,6 +116,7 @@ class Action(Enum):
     TEST_UPGRADE = "release-upgrade run {} --rehearse"
     UNDO = "undo ..."
     UPDATE_AGENT = "agent update {}"
+    UPDATE_APPLICATIONS = "patch {} --updaters"
     WATCH_TASK = "task watch {}"
 
     def __call__(self, *arguments: str) -> OfferedAction:

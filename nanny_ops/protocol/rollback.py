@@ -1,11 +1,12 @@
 """Orders to roll a guest back to a snapshot that nanny-ops made."""
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.action import OfferedAction
 from nanny_ops.protocol.emergency import Emergency
 from nanny_ops.protocol.prune import SnapshotName
 
@@ -48,6 +49,8 @@ class RollbackPreview:
     warnings: list[str]
     #: Why it cannot be ordered; empty if it can.
     refusal: str
+    #: The commands that the warnings name.
+    actions: list[OfferedAction] = field(default_factory=list)
 
 
 def permitting_operation(operations: Collection[str], *, limits_scripts: bool) -> str:

@@ -2,7 +2,7 @@
 
 import re
 
-_ZONE = re.compile(r"\d\d:\d\d(?::\d\d)?(?:\.\d+)?(?: (UTC|CES?T)\b|(Z)\b)")
+_ZONE = re.compile(r"\d\d:\d\d(?::\d\d)?(?:\.\d+)?(?: (UTC|CES?T|JST)\b|(Z)\b)")
 _QUOTED = re.compile(
     r"<(pre|code|textarea|script|option)\b.*?</\1>|<small id=\"[^\"]*-hint\".*?</small>|<[^>]*>", re.DOTALL
 )

@@ -144,7 +144,8 @@ def item_of(fleet: Overview, state: State) -> Item:
             action="" if continues else Advice.of("resume or abort the rollout; see ", Action.SHOW_ROLLOUT(rollout.id)),
         )
         state = replace(state, tone=state.tone if continues else "bad", record=record)
-    detail = "; ".join(line.removesuffix(".") for line in record_text.labelled(state.record))
+    # The commands of a recovery are of no use within one line.
+    detail = "; ".join(line.removesuffix(".") for line in record_text.labelled(state.record.replacing(recovery=None)))
     return Item(state.tone, state.path, short(state.title, 160), detail, state.at, state, about=[state.machine.id])
 
 

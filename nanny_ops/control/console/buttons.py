@@ -3,11 +3,13 @@
 A button is a link to the page with the form, which has the question and the CSRF token.
 """
 
+import re
+from itertools import pairwise
 from typing import NamedTuple
 from urllib.parse import quote
 
 from nanny_ops.control.accounts.principal import Role
-from nanny_ops.protocol.action import Action, OfferedAction
+from nanny_ops.protocol.action import Action, Advice, OfferedAction
 
 
 class Button(NamedTuple):
@@ -97,6 +99,7 @@ BUTTONS: dict[Action, Button] = {
     Action.SHOW_ROLLOUT: Button("The rollout", "rollouts/{}"),
     Action.SHOW_TASK: Button("The task", "orders/{}"),
     Action.TEST_NOTIFICATION: Button("Send a test…", "notifications/{}", "admin"),
+    Action.UPDATE_APPLICATIONS: Button("Patch…", _GUEST + "patch", "operator"),
     Action.WATCH_TASK: Button("The task", "orders/{}"),
 }
 #: The label of a search by the option of its test. Only a terminal can run a command.
@@ -104,6 +107,7 @@ _SEARCH_TESTS = {"--probe": "Search with a URL…", "--ask": "Search, and test b
 _BY_CODE = {action.code: button for action, button in BUTTONS.items()}
 #: Arguments of general advice. For the first two the reader chooses a guest, and the others lead to no page.
 _ANY_GUEST, _UNKNOWN = ("GUEST", "NAME"), ("HOST", "ID", "ORDER")
+_RUN = re.compile(r"\b[Rr]un:? $")
 
 
 def of(action: OfferedAction) -> Button | None:
@@ -118,3 +122,12 @@ def of(action: OfferedAction) -> Button | None:
         button = button._replace(label=label)
     url = "guests" if button.url.startswith(_GUEST) and first in _ANY_GUEST else button.url
     return button._replace(url="/console/" + url.format(quote(first, safe="")))
+
+
+def beside_buttons(advice: Advice) -> Advice:
+    """Return advice with the verb that fits each action: a reader runs a command, but chooses a button."""
+    parts = list(advice.parts)
+    for at, (words, following) in enumerate(pairwise(advice.parts)):
+        if isinstance(words, str) and isinstance(following, OfferedAction) and of(following):
+            parts[at] = _RUN.sub(lambda verb: "Choose " if verb[0].istitle() else "choose ", words)
+    return Advice(tuple(parts))

@@ -157,7 +157,7 @@ TEMPLATES = Environment(
     auto_reload=False,
 )
 TEMPLATES.filters.update(
-    advice=Advice.of,
+    advice=lambda *parts: buttons.beside_buttons(Advice.of(*parts)),
     with_actions=Advice.restored,
     button_for=buttons.of,
     ago=lambda at: display.ago(at, _VIEW.get().now),

@@ -20,6 +20,7 @@ from nanny_ops.control.schedules.pages import form as schedule_form_pages
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.control.windows.pages import window as window_pages
 from nanny_ops.errors import NotFound, ValidationFailed
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.logic.losing_acts import Act
 from nanny_ops.protocol.loss import Loss, LossRequest
@@ -56,7 +57,7 @@ async def confirmation(visit: Visit) -> Response | None:
         return visit.render(
             "confirmation.html",
             label=f"{label} {sent.get('_subject', '')}".strip(),
-            lines=[*filter(None, [question]), *losing_acts.lines(losses)],
+            lines=[*filter(None, [question]), *losing_acts.lines(losses, _way_back)],
             address=console_view.address_of(visit.request),
             fields=[field for field in (await visit.request.form()).multi_items() if field[0] != ANSWER],
             digest=digest,
@@ -65,6 +66,12 @@ async def confirmation(visit: Visit) -> Response | None:
     if losses:
         await _losses(visit, keep=True)
     return None
+
+
+def _way_back(command: str) -> str:
+    if command == Action.UNDO().command:
+        return "To undo this, choose “Undo” on the next page."
+    return f"To undo this in a terminal, run: {command}"
 
 
 async def _losses(visit: Visit, *, keep: bool) -> list[Loss]:

@@ -226,8 +226,9 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
         node=row.node,
         agent_id=agent_id,
         effects=_effects(guest, undoing.updates) if guest else [],
-        warnings=doubts,
+        warnings=list(map(str, doubts)),
         refusal=refusal,
+        actions=Advice.of(*doubts).actions,
     )
 
 
@@ -352,12 +353,14 @@ def _effects(guest: Guest, updates: list[str]) -> list[str]:
     ]
 
 
-def _warnings(tx: Tx, guest: Guest, name: str, row: snapshot_store.Snapshot | None, undoing: _Undoing) -> list[str]:
-    warnings = list(served_storages.rollback_warnings(tx, guest))
+def _warnings(
+    tx: Tx, guest: Guest, name: str, row: snapshot_store.Snapshot | None, undoing: _Undoing
+) -> list[str | Advice]:
+    warnings: list[str | Advice] = list(served_storages.rollback_warnings(tx, guest))
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
     if downgrade_offer.of(tx, TargetId(guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
         warnings.append(
-            f"To downgrade only the faulty update without a rollback, run {Action.DOWNGRADE(named).quoted}."
+            Advice.of("To downgrade only the faulty update without a rollback, run ", Action.DOWNGRADE(named), ".")
         )
     if row and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")

@@ -36,7 +36,7 @@ def held(tx: Tx, kept: PatchStatus, names: Collection[str], now: datetime) -> di
     skipped = skips.of(tx, kept.team_id, TargetId(kept.scope, kept.target))
     for name, version in skipped.among((row.name, row.candidate) for row in pending.values()):
         charge = skipped.suspects.charge(skipped.place, (name, version))
-        found[ARCHITECTURE.sub("", name)] = f"version {version} {charge}; see 'nanny-ops hold list'."
+        found[ARCHITECTURE.sub("", name)] = f"version {version} {charge}."
     reasons = {one.name: one.reason for one in skipped.holds(now)}
     found |= {name: reasons[pattern] for name in names if (pattern := first_match(name, reasons))}
     for order_id in {row.operation_id for row in pending.values() if row.left_because == KEPT_BACK}:

@@ -3,13 +3,16 @@
 from collections.abc import Iterable, Iterator
 
 from nanny_ops.control.reports.target_item import NAMED
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.views.updater import ApplicationStatus
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
-HOW_TO_UPDATE = "To update applications, add --updaters to the patch or the schedule."
-HOW_TO_ASK = "To check applications for newer versions, enable the setting application_checks."
+HOW_TO_UPDATE = Advice.of(
+    "To update applications, run ", Action.UPDATE_APPLICATIONS("GUEST"), ", or enable updaters in the schedule."
+)
+HOW_TO_ASK = Advice.of("To check applications for newer versions, enable the setting application_checks.")
 
 
 def left(rows: Iterable[UpkeepRow | None]) -> Iterator[ReportItem]:
@@ -21,11 +24,12 @@ def left(rows: Iterable[UpkeepRow | None]) -> Iterator[ReportItem]:
     found = [(row, item) for row, item in found if item.is_understood]
     if old := [_named(row, item) for row, item in found if item.state == "pending"]:
         name = f"{counted(len(old), 'application')} not updated: {first_of(old, NAMED)}"
-        yield ReportItem(name=name, advice=HOW_TO_UPDATE)
+        yield ReportItem(name=name).with_advice(HOW_TO_UPDATE)
     if unknown := [(row, item) for row, item in found if item.state in ("unknown", "unchecked") and not item.obstacle]:
         names = first_of([_named(row, item) for row, item in unknown], NAMED)
         advice = HOW_TO_ASK if any(item.state == "unchecked" for _, item in unknown) else HOW_TO_UPDATE
-        yield ReportItem(name=f"{counted(len(unknown), 'application')} not checked for updates: {names}", advice=advice)
+        name = f"{counted(len(unknown), 'application')} not checked for updates: {names}"
+        yield ReportItem(name=name).with_advice(advice)
 
 
 def _named(row: UpkeepRow, item: ApplicationStatus) -> str:

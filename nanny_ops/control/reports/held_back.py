@@ -119,7 +119,7 @@ class HeldItems:
         if earlier := sorted(self.own[key] - told):
             held = f"{join_names(earlier)}, after another failure"
             note = Advice.of(
-                Action.LIST_HOLDS(), " shows the reason of each hold, and ", Action.RELEASE_HOLD(), " ends a hold"
+                "for the reason of each hold, see ", Action.LIST_HOLDS(), "; to end a hold, run ", Action.RELEASE_HOLD()
             )
             return item.with_record(_record_of(item).only("action").adding(held=held, note=note))
         return None
@@ -349,10 +349,10 @@ def _held(own: FailureHistory, held: list[PlannedPackage], where: tuple[str, str
 def _undone(own: FailureHistory, packages: Sequence[PlannedPackage], where: tuple[str, str]) -> ResultRecord:
     """Return the holds of the versions that were downgraded or rolled back."""
     versions = [(item.name, item.version) for item in packages]
-    which = "a hold, run a command like" if versions[1:] else "the hold, run"
+    which = f"the hold of {versions[0][0]}" if versions[1:] else "the hold"
     has_fix = any(item.security for item in packages)
     return result_record.of(
         held=held_versions.undone(versions, own.downgraded),
-        note=Advice.of(f"to remove {which}: ", held_versions.release_action(versions[:1], *where)),
+        note=Advice.of(f"to remove {which}, run: ", held_versions.release_action(versions[:1], *where)),
         action="remove the hold of each security update that did not cause the problem" if has_fix else None,
     )

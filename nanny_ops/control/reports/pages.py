@@ -8,9 +8,11 @@ from fastapi import Response
 
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
+from nanny_ops.control.console.view import zone_of
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.reports import api as report_api
+from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
@@ -18,7 +20,7 @@ from nanny_ops.control.reports.ends import after_tries
 from nanny_ops.control.reports.report import ATTENTION, ROLLED_BACK
 from nanny_ops.control.reports.target_item import result_words, verdict_of
 from nanny_ops.protocol import verdict as verdicts
-from nanny_ops.protocol.report import TONE_OF, last_night
+from nanny_ops.protocol.report import TONE_OF, WorkReport, last_night
 
 router = make_router()
 #: Reports in the list beside one; each costs a few queries.
@@ -53,7 +55,7 @@ async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -
     listed = replace(paging, limit=min(paging.limit, LISTED)).of(listed.items[:LISTED], listed.total)
     if not report_id:
         return visit.render("report.html", listed=listed, report=None)
-    report = await report_api.get_report(report_id, visit.person, visit.control)
+    report = await visit.control.database.read(lambda tx: _report(tx, visit, report_id))
     sections = report.sections if full else report.in_brief()
     found = await visit.control.database.read(
         lambda tx: {item.id: _result(tx, visit, item.id) for item in listed.items}
@@ -62,6 +64,11 @@ async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -
     is_notable = any(section.heading in {ATTENTION, ROLLED_BACK} for section in report.in_brief())
     tone = "ok" if report.severity == "warning" and not is_notable else TONE_OF[report.severity]
     return visit.render("report.html", listed=listed, results=found, report=report, sections=sections, tone=tone)
+
+
+def _report(tx: Tx, visit: Visit, report_id: str) -> WorkReport:
+    subject = report_subject.get(tx, visit.person, report_id, visit.now)
+    return report_service.build(tx, subject, visit.control.settings, visit.now, zone=zone_of(visit.request))
 
 
 def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:

@@ -116,16 +116,25 @@ def page(tx: Tx, person: Person, limit: int, offset: int) -> tuple[list[ReportSu
 
 
 def build(
-    tx: Tx, subject: Subject, settings: Settings, now: datetime, children: Sequence[Child] | None = None
+    tx: Tx,
+    subject: Subject,
+    settings: Settings,
+    now: datetime,
+    children: Sequence[Child] | None = None,
+    *,
+    zone: tzinfo | None = None,
 ) -> WorkReport:
-    """Return the report as it stands now; pass ``children`` if they are read already."""
+    """Return the report as it stands now; pass ``children`` if they are read already.
+
+    Its times are in the reader's ``zone`` if that is known, and otherwise in the zone of the run's window.
+    """
     if children is None:
         children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
     targets = sorted(results.of_subject(tx, subject, children), key=lambda item: (-len(item.security), item.name))
     if settings.survey_hours:
         targets = observed.marked(tx, subject.team_id, targets)
-    zone = _zone(tx, subject)
-    parts = _gather(tx, subject, targets, children, settings, now)
+    zone = zone or _zone(tx, subject)
+    parts = _gather(tx, subject, targets, children, settings, now, zone=zone)
     summary = _summary(parts)
     attention = summary[0].items
     stop = f" {parts.stops[0].status}" if parts.stops and parts.stops[0].status else ""
@@ -166,6 +175,8 @@ def _gather(
     children: Sequence[Child],
     settings: Settings,
     now: datetime,
+    *,
+    zone: tzinfo | None,
 ) -> _Parts:
     reader = Person("", "", "", is_admin=False, roles={subject.team_id: "viewer"})
     status, held = _status(tx, reader, now), held_back.find(tx, subject)
@@ -202,7 +213,7 @@ def _gather(
         ],
         coverage=[*_of_nodes(subject, trial_text.omitted), *coverage.items(tx, subject, cautions, rows)],
         already_failed=coverage.already_failed(cautions),
-        outlook=list(_outlook(tx, subject, _zone(tx, subject))),
+        outlook=list(_outlook(tx, subject, zone)),
     )
 
 
@@ -414,7 +425,10 @@ def _pinned(tx: Tx, team_id: str) -> list[ReportItem]:
     ]
     for updates, group in groups.items():
         name = pinned_fixes.fact(first_of([one.target.name for one in group], NAMED), updates)
-        items.append(ReportItem(name=name, tone="warn", lines=[group[0].remedy], path=held_back.HOLDS))
+        remedy = group[0].remedy
+        items.append(
+            ReportItem(name=name, tone="warn", lines=[str(remedy)], actions=remedy.actions, path=held_back.HOLDS)
+        )
     return items
 
 

@@ -188,7 +188,7 @@ def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
     progress = rollout_store.open_of_schedule(tx, schedule_id)
     order = progress and order_store.get(tx, progress.operation_id, KIND.name, [progress.team_id])
     if order and order.status in OPEN:
-        abort(Run.load(tx, order, now), "The schedule was deleted.")
+        abort(Run.load(tx, order, now), "The deletion of the schedule stopped this rollout.")
 
 
 def _own_limit(request: RolloutRequest, now: datetime) -> datetime | None:

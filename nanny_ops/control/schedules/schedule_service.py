@@ -115,7 +115,9 @@ def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
     """Delete a schedule with its own window, and abort its unfinished work. Raises Forbidden, NotFound."""
     schedule = SCHEDULES.get_to_change(tx, person, key)
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None:
-        schedule_run.close_run(tx, schedule, run, now, "The schedule was deleted.")
+        # The reason stays with the run after an undo, so it tells what happened to the run, and not to the schedule.
+        reason = "The deletion of the schedule stopped this run." if work.is_running(tx, schedule, run) else ""
+        schedule_run.close_run(tx, schedule, run, now, reason)
     work.abort(tx, schedule, now)
     schedule_store.remove(tx, schedule.id)
     SCHEDULES.log(tx, schedule, "delete", "deleted", now)

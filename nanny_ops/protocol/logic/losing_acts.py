@@ -1,7 +1,7 @@
 """The requests that can lose something, and their losses as lines. The control plane and its clients share both."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from enum import Enum
 from urllib.parse import parse_qsl, unquote
 
@@ -66,11 +66,11 @@ def has_flag(request: LossRequest, name: str) -> bool:
     return value.lower() in {"true", "t", "yes", "y", "on", "1"}
 
 
-def lines(losses: Sequence[Loss]) -> list[str]:
-    """Return a line for each loss, and then for each way back."""
+def lines(losses: Sequence[Loss], way_back: Callable[[str], str] = "To undo: {}".format) -> list[str]:
+    """Return a line for each loss, and then for each way back, which ``way_back`` writes from its command."""
     final = "The undo below does not cover this." if any(loss.undo for loss in losses) else "This cannot be undone."
     told = [f"{loss.text} {final}" if loss.final else loss.text for loss in losses]
-    return [*told, *dict.fromkeys(f"To undo: {loss.undo}" for loss in losses if loss.undo)]
+    return [*told, *dict.fromkeys(way_back(loss.undo) for loss in losses if loss.undo)]
 
 
 def _is_safe_patch(act: Act, request: LossRequest) -> bool:

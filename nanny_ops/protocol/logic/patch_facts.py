@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Literal, NamedTuple, Self, cast
 
 from nanny_ops.protocol import record_text, result_record
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import LEFT
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.waiting_updates import needing_removal
@@ -35,6 +36,8 @@ class Kind(NamedTuple):
     text: str
     #: ``list``: one value with the first names. ``each``: one value per name. ``part``: in the line of safeguards.
     form: Literal["list", "each", "part"] = "list"
+    #: What follows the text.
+    advice: Advice | str = ""
 
 
 #: In the order of display. Programs read the keys in ``ReportTarget.facts``.
@@ -91,7 +94,11 @@ KINDS = {
     "repaired": Kind("note", "repaired an interrupted installation: {names}"),
     "applications_current": Kind("note", "{names}", "each"),
     "no_updater": Kind("note", "the guest has no application updater"),
-    "updaters_off": Kind("note", "not managed by the package manager: {names}; add --updaters to update applications"),
+    "updaters_off": Kind(
+        "note",
+        "not managed by the package manager: {names}",
+        advice=Advice.of("; to update applications, run ", Action.UPDATE_APPLICATIONS("GUEST")),
+    ),
     "updaters_not_run": Kind("note", "not managed by the package manager: {names}; no updater was run"),
     "images_unchecked": Kind("note", "Docker images were not checked; 'nanny-ops image list' shows their updates"),
     "warnings": Kind("note", "{names}", "each"),
@@ -289,7 +296,7 @@ def as_record(
     Without ``routine``, the kinds in :data:`ROUTINE` are omitted. The kinds in ``in_full`` list all their names.
     """
     removed = first_of(packages.removed, NAMED)
-    values: dict[str, list[str]] = {
+    values: dict[str, list[str | Advice]] = {
         "installed": [packages.listed()],
         "restarted": ["the system (reboot)" if rebooted else ""],
         "note": [removed and f"removed packages: {removed}"],
@@ -302,7 +309,7 @@ def as_record(
             if kind.form == "part":
                 line += texts
             else:
-                values.setdefault(kind.field, []).extend(texts)
+                values.setdefault(kind.field, []).extend(Advice.of(text, kind.advice) for text in texts)
     values["safeguards"] = ["; ".join(line), *values.get("safeguards", ())]
     return result_record.of(**cast("result_record.Facts", values))
 

@@ -1,7 +1,7 @@
 """``nanny-ops status``: running tasks, what needs attention, the fleet in numbers, and the next patch run."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Annotated
 
 import typer
@@ -98,6 +98,13 @@ def _show_attention(items: Sequence[Attention], *, is_for_people: bool) -> None:
     rows = [asdict(item) | {"level": LEVELS.get(item.tone, item.tone)} for item in items]
     show(rows, COLUMNS, as_json=False, title="Needs attention")
     typer.echo()
+    # Scripts read one line for each item, so commands of several lines stand below the table.
+    if recoverable := [
+        replace(item, record=item.record.only("kept_state", "recovery"))
+        for item in items
+        if item.record and item.record.values("recovery")
+    ]:
+        _show_items("Recovery of discarded data", recoverable)
 
 
 def _show_items(heading: str, items: Sequence[Attention]) -> None:

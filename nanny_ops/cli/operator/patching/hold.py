@@ -67,7 +67,7 @@ def _hold_ids(client: Client, typed: str, where: str) -> list[str]:
         return [_unnamed(typed, active)]
     there = _held_for(client, named, where) if where else named
     if not there:
-        raise NotFound(f"'{typed}' has no hold just for {where}. {_choices(named)}")
+        raise NotFound(f"'{typed}' has no hold just for {where}. {_choices(named)}.")
     exact = [hold for hold in there if typed in (hold.package, hold.label)] or there
     chosen = [hold for hold in exact if not hold.version] or exact
     if len(set(map(SUBJECT, chosen))) > 1:
@@ -130,6 +130,8 @@ def _choices(holds: list[PackageException]) -> str:
     holds = list({SUBJECT(hold): hold for hold in holds}.values())
     names = [_exact_name(hold, holds) for hold in holds]
     told = [f"{name} ({hold.reason})" if name == hold.id else name for name, hold in zip(names, holds, strict=True)]
+    if len(holds) == 1:
+        return f"For its hold on {holds[0].applies_to}, give {told[0]}"
     return f"Give one of these: {'; '.join(told)}"
 
 
@@ -277,15 +279,19 @@ def remove(exception: Keys, guest: OnGuest = "", host: OnHost = "", tag: OnTag =
         released = [[_release(client, key, where) for key in keys] for keys in named]
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
     for holds in released:
-        _print_release(holds, before, active)
+        _print_release(holds, before, active, where)
 
 
 def _print_release(
-    holds: list[PackageException], before: list[PackageException], active: list[PackageException]
+    holds: list[PackageException], before: list[PackageException], active: list[PackageException], where: str
 ) -> None:
-    """Print that the holds of one name have ended, and which others still keep the package or its source."""
+    """Print that the holds of one name have ended, and which others still keep the package or its source.
+
+    Whoever names no place may mean every place, and is also told of the package's holds elsewhere.
+    """
     *twins, ended = holds
     others = ended.still_held_by(active)
+    staying = [hold for hold in active if hold in others or (not where and hold.covers(ended.package))]
     if ended.version:
         following = "" if others else f" The next patch may install it on {ended.applies_to}."
         typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
@@ -299,10 +305,10 @@ def _print_release(
         reasons = "; ".join(hold.reason for hold in (*twins, ended))
         typer.echo(printable(f"It had {len(twins) + 1} holds there: {reasons}"), err=True)
     print_affected_orders(ended, "no longer skips")
-    for hold in others:
+    for hold in staying:
         still = f"{hold.label} is still held for {hold.applies_to} by {hold.held_by}"
         typer.echo(
-            printable(f"{still}; to release it, run: nanny-ops hold remove {_exact_name(hold, others)}"), err=True
+            printable(f"{still}; to release it, run: nanny-ops hold remove {_exact_name(hold, staying)}"), err=True
         )
 
 

@@ -14,6 +14,7 @@ from nanny_ops.control.patching.failure import held_versions, pinning, skips, un
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.pins import as_pin
 
 
@@ -23,7 +24,7 @@ class PinnedFixes:
 
     target: Candidate
     versions: list[Version]
-    remedy: str
+    remedy: Advice
 
 
 def fact(targets: str, updates: str) -> str:
@@ -66,11 +67,11 @@ def _is_confirmed(suspects: Suspects, version: Version) -> bool:
 
 def _remedy(
     tx: Tx, team_id: str, target: Candidate, versions: list[Version], unheld: unheld_pins.UnheldPins | None
-) -> str:
+) -> Advice:
     free = [one for one in versions if unheld and one[0] in unheld.packages]
-    steps = [unheld.remedy] if unheld and free else []
+    step = unheld.remedy if unheld and free else ""
     if held := skips.of(tx, team_id, target.place).among([one for one in versions if one not in free]):
         named = naming.of_target(tx, team_id, target.place, target.name)
-        command = held_versions.release_action(held[:1], "--guest" if target.guest else "--host", named).command
-        steps.append(f"The pin of a held update is removed with its hold: {command}")
-    return " ".join(steps) or unheld_pins.ENDS_WITH_OTHER_HOLD
+        release = held_versions.release_action(held[:1], "--guest" if target.guest else "--host", named)
+        return Advice.of(f"{step} The pin of a held update is removed with its hold: ".lstrip(), release)
+    return Advice.of(step or unheld_pins.ENDS_WITH_OTHER_HOLD)

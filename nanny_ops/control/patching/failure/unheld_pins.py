@@ -17,7 +17,7 @@ from nanny_ops.control.patching.store import package_store, pin_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.pins import BY_HAND, as_pin
 
-ENDS_WITH_OTHER_HOLD = "These pins end with the hold of a related package; see 'nanny-ops hold list'."
+ENDS_WITH_OTHER_HOLD = "These pins end with the hold of a related package."
 
 
 @dataclass(frozen=True)

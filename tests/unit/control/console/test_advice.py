@@ -127,3 +127,9 @@ def test_a_viewer_gets_no_button_that_changes_something(console: TestClient, fle
 def test_the_failure_of_a_host_is_accepted_in_a_terminal(console: TestClient) -> None:
     assert "nanny-ops patch HOST --accept-failure" in console.get(buttons.of(Action.ACCEPT_FAILURE("pve1")).url).text
     assert "--accept-failure" not in console.get("/console/search?q=pve1").text
+
+
+def test_a_button_is_chosen_and_a_command_is_run() -> None:
+    advice = Advice.of("Run ", Action.LIST_HOLDS(), "; rerun ", Action.PATCH("1"), ", or run: ", Action.REPAIR("1"))
+    assert buttons.beside_buttons(advice).parts[::2] == ("Choose ", "; rerun ", ", or run: ")
+    assert buttons.beside_buttons(Advice.of("to end it, run: ", Action.RELEASE_HOLD())).parts[0] == "to end it, choose "

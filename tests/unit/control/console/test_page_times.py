@@ -11,10 +11,12 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.console import page_times
 from nanny_ops.protocol.text.clock import stamp
+from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support import time_zones
 from tests.support.routers import CONSOLE_ROUTES
 from tests.unit.control.downgrades.conftest import node  # noqa: F401  a fixture
 from tests.unit.control.downgrades.test_golden_messages import Debian, fail_later, roll_back_a_patch, web1  # noqa: F401
+from tests.unit.control.schedules.test_hold_list import held, sim  # noqa: F401  fixtures
 
 #: Files, streams and the manual, whose examples are fixed.
 NO_PAGE = re.compile(r"\.(csv|json|ics)$|/(live|static|manual|sign-in|{path:path})")
@@ -54,6 +56,15 @@ def test_no_page_mixes_time_zones(web1: Debian, console: TestClient, failure: st
     zones = {path: time_zones.of_page(text) for path, text in pages(console)}
     assert len(zones) > 20
     assert {path: found for path, found in zones.items() if found != {"CET"}} == {}
+
+
+@pytest.mark.parametrize("query", ["", "?full=1"])
+def test_the_report_of_a_run_is_in_the_browsers_zone(held: PackagedFleet, console: TestClient, query: str) -> None:  # noqa: F811
+    console.cookies["nanny_zone"] = "Asia/Tokyo"
+    page = console.get(f"/console/reports{query}").text
+    assert "Next run: " in page
+    assert "Data loss" in page
+    assert time_zones.of_page(page) == {"JST"}
 
 
 def test_logs_commands_and_form_values_are_not_converted() -> None:

@@ -230,7 +230,7 @@ def test_one_button_accepts_a_node_that_waits(home: Cluster, console: TestClient
     home.tell(late, "pve3")
     page = f"/console/agents/{late}"
     shown = html.unescape(console.get(page).text)
-    assert f'If it is your node pve3 of home, run <a class="button small" href="{page}">Confirm…</a>' in shown
+    assert f'If it is your node pve3 of home, choose <a class="button small" href="{page}">Confirm…</a>' in shown
     assert "nanny-ops agent" not in shown
     assert ("Revoke this agent" in shown, home.runner(903)) == (True, None)
     submit(console, page, f"{page}/confirm")

@@ -138,7 +138,7 @@ def test_the_console_keeps_the_copy_after_the_yes(site: Site, console: TestClien
     assert site.copies() == []
     confirmed(console, asked)
     assert [copy["name"] for copy in site.copies()] == ["me"]
-    assert question_of(asked).endswith("To undo: nanny-ops undo")
+    assert question_of(asked).endswith("To undo this, choose “Undo” on the next page.")
 
 
 def test_the_console_names_the_object_in_the_heading(site: Site, console: TestClient) -> None:

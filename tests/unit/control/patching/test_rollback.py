@@ -1,12 +1,17 @@
 """Orders to roll a guest back: by the API and in the console."""
 
 import html
+import re
 from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
 from fastapi.testclient import TestClient
+from typer.testing import CliRunner
 
+from nanny_ops.cli.operator.fleet import status as status_command
+from nanny_ops.cli.operator.main import app
+from nanny_ops.cli.operator.patching import order as order_commands
 from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store, storage_store
@@ -51,6 +56,21 @@ def test_rollback_resets_the_update_status_to_unknown(fleet: TestClient, preview
     assert updates() == "up_to_date"
     assert fleet.post(f"/api/orders/{order['id']}/result", json={"outcome": "ok"}).is_success
     assert (updates(), fleet.get(preview.removesuffix("/rollback")).json()["state"]) == ("unknown", "rolled_back")
+
+
+@pytest.mark.usefixtures("preview", "order_command")
+def test_piped_status_has_the_commands_of_a_recovery_below_its_table(
+    fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(status_command, "connect", order_commands.connect)
+    state = {"name": "nanny-kept-1", "method": "snapshot", "before": "rollback", "made_at": stamp(now)}
+    result = {"outcome": "ok", "kept_states": [state | {"open_command": "mount a", "close_command": "umount a"}]}
+    fleet.post(f"/api/orders/{fleet.post('/api/orders', json=ORDER).json()['id']}/result", json=result)
+    Reporter(fleet).finish(place_patch(fleet, "apply"), success=False, outcome="script_failed")
+    lines = CliRunner().invoke(app, "status", catch_exceptions=False).stdout.splitlines()
+    (row,) = [line for line in lines if re.match("(problem|warning) +web1", line)]
+    assert "Data loss: " in row
+    assert [line for line in lines if "mount a" in line] == [" " * 16 + "mount a", " " * 16 + "umount a"]
 
 
 @pytest.mark.safeguard

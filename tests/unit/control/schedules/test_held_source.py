@@ -22,6 +22,7 @@ from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.errors import NotFound
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.operator_client import click, submit
+from tests.unit.control.console.test_advice import needless_commands, pages
 
 PACKAGES = ["libweb", "libweb-common", "libms", "cart", "vim"]
 pytestmark = pytest.mark.usefixtures("sim")
@@ -178,3 +179,14 @@ def test_a_later_run_knows_that_it_holds_a_security_update(sim: PackagedFleet) -
     assert sim.last_report().holds_security_updates
     said("hold add libweb* --reason frozen")
     assert not sim.last_report().holds_security_updates
+
+
+@pytest.mark.parametrize("is_rolled_back", [False, True])
+def test_the_pages_of_a_held_update_have_buttons(sim: PackagedFleet, console: TestClient, is_rolled_back: bool) -> None:
+    if is_rolled_back:
+        sim.roll_back("shop")
+    found = pages(console)
+    found |= {f"{path}?full": console.get(f"{path}?full=1").text for path in found if "/reports/" in path}
+    assert any(path.endswith("/downgrade") for path in found)
+    assert {path: commands for path, page in found.items() if (commands := needless_commands(page))} == {}
+    assert [path for path, page in found.items() if re.search(r'\b[Rr]un:? <a class="button', page)] == []

@@ -148,6 +148,17 @@ def test_a_program_that_lists_holds_and_removes_each_releases_no_suspect(
     assert len(suspects(fleet)) == 1
 
 
+def test_a_release_names_the_holds_of_the_package_on_other_guests(held: PackagedFleet, cli: Cli) -> None:
+    cli("hold", "add", "cart", "--guest", "wiki", "--reason", "Mine.")
+    done = cli("hold", "remove", "cart")
+    assert done.stdout == "cart is no longer held for wiki.\n"
+    assert (
+        "cart 2 is still held for shop by nanny-ops; to release it, run: nanny-ops hold remove 'cart 2'" in done.stderr
+    )
+    refusal = str(cli("hold", "remove", "cart", "--guest", "wiki").exception)
+    assert refusal.startswith("'cart' has no hold just for wiki. For its hold on shop, give 'cart 2' --guest shop.")
+
+
 @pytest.mark.safeguard
 def test_the_advised_command_releases_an_undone_version_on_one_guest_and_no_other_hold(
     sim: PackagedFleet, fleet: TestClient, cli: Cli

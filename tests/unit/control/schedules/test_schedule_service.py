@@ -3,6 +3,7 @@
 import pytest
 
 from nanny_ops.control.admin.store import team_content_store
+from nanny_ops.control.losses import originals
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.errors import Conflict
@@ -69,6 +70,17 @@ def test_deleting_aborts_the_rollout(night: ScheduledFleet) -> None:
     night.call(schedule_service.remove, "web")
     night.run(2 * DAY)
     assert (night.begun(), night.get(run.rollout_id).state) == (["web1"], "aborted")
+
+
+@pytest.mark.parametrize(("seconds", "reason"), [(10, "The deletion of the schedule stopped this run."), (HOUR, "")])
+def test_a_deletion_is_the_reason_only_of_a_run_that_it_stops(night: ScheduledFleet, seconds: int, reason: str) -> None:
+    key = night.add(rings=[{"concurrency": 1}])
+    night.run(HOUR + seconds)
+    assert night.states() == ["open"]
+    saved = night.database.read_now(lambda tx: originals.Schedule.read(tx, key))
+    night.call(schedule_service.remove, "web")
+    night.call(saved.restore)
+    assert (night.show().state, night.show().last_run.reason) == ("active", reason)
 
 
 def test_a_team_is_deleted_with_its_schedules(night: ScheduledFleet) -> None:

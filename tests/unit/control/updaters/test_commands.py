@@ -190,7 +190,7 @@ def test_a_rollback_for_an_application_blames_none_of_its_packages(
     assert fleet.get("/api/package-exceptions/proposals?suspects=false").json()["total"] == 0
     assert "hold proposals" not in words("nanny-ops report")
     checked = words("nanny-ops patch shop --updaters --dry-run")
-    assert "add --updaters" not in checked
+    assert "to update applications" not in checked
     assert "--include-held app:notes" in checked
 
 
