@@ -13,7 +13,7 @@ from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.reports import cve_file
+from nanny_ops.control.reports import cve_chart, cve_file
 from nanny_ops.protocol.cve import ID as CVE_ID
 from nanny_ops.protocol.cve import Coverage, CveState, normalize
 from nanny_ops.protocol.cve_report import STATUS_WORDS, Status
@@ -91,6 +91,8 @@ async def show_cve_report(
     return visit.render(
         "cve_report.html",
         summary=summary,
+        chart=cve_chart.draw(summary.open_by_day),
+        excluded=report.excluded,
         days=cve_file.days_of(summary),
         tone=cve_file.tone_of(summary),
         wanted=wanted,

@@ -38,17 +38,17 @@ def page(tx: Tx, person: Person, wanted: TotalFilter, limit: int, offset: int) -
     return [_row(row, facts[row.cve]) for row in rows], total
 
 
-def coverage(tx: Tx, person: Person, now: datetime) -> CveCoverage:
+def coverage(tx: Tx, person: Person, now: datetime, except_targets: Collection[str] = ()) -> CveCoverage:
     """Return what the lists of CVEs cannot tell."""
     if not _has_advisories(tx):
-        rows = [one.row for one in target.of_teams(tx, person.teams)]
+        rows = [one.row for one in target.of_teams(tx, person.teams) if one.row.id not in except_targets]
         alone = len(reasons_left_alone(tx, rows))
         return CveCoverage(targets={"unknown": len(rows) - alone}, warnings=[NO_ADVISORIES], left_alone=alone)
-    counts, alone = count_targets(tx, person.teams)
+    counts, alone = count_targets(tx, person.teams, except_targets)
     stored = feed_store.every(tx)
     needed = feed_catalogue.needed_by(exposure_store.releases(tx, person.teams))
     warnings = [problem for feed in needed if (problem := target.problem_of(feed, stored, now))]
-    warnings += [] if counts else ["No host or guest has been matched yet."]
+    warnings += [] if counts or except_targets else ["No host or guest has been matched yet."]
     sentences: dict[Coverage, str] = {
         "unknown": "The state of {} is unknown.",
         "not_covered": "No current feed describes the release of {}.",
@@ -60,14 +60,16 @@ def coverage(tx: Tx, person: Person, now: datetime) -> CveCoverage:
     return CveCoverage(targets=counts, warnings=warnings, left_alone=alone)
 
 
-def count_targets(tx: Tx, teams: Collection[str]) -> tuple[dict[Coverage, int], int]:
+def count_targets(
+    tx: Tx, teams: Collection[str], except_targets: Collection[str] = ()
+) -> tuple[dict[Coverage, int], int]:
     """Count the matched targets by coverage, and apart from them the guests that are left alone."""
     counts = exposure_store.count_targets(tx, teams)
-    if counts.keys().isdisjoint(WITHOUT_DATA):
+    if counts.keys().isdisjoint(WITHOUT_DATA) and not except_targets:
         return counts, 0
-    rows = exposure_store.targets(tx, teams, brief=True)
-    alone = Counter(rows[key].coverage for key in reasons_left_alone(tx, rows.values()))
-    return dict(Counter(counts) - alone), alone.total()
+    rows = [row for row in exposure_store.targets(tx, teams, brief=True).values() if row.id not in except_targets]
+    alone = reasons_left_alone(tx, rows)
+    return dict(Counter(row.coverage for row in rows if row.id not in alone)), len(alone)
 
 
 def reasons_left_alone(tx: Tx, rows: Iterable[MatchedTarget]) -> dict[str, str]:

@@ -22,6 +22,7 @@ from nanny_ops.control.assistant.tools import (
     patching,
     placement,
     stored_results,
+    time_to_fix,
     tuning,
     updates,
 )
@@ -49,6 +50,7 @@ _MODULES = (
     inventory_tools,
     updates,
     cves,
+    time_to_fix,
     backups,
     availability,
     nodes,

@@ -139,8 +139,13 @@ def exclusion_of(guest: Guest | GuestSummary | ListedGuest | None, now: datetime
 
 def excluded(tx: Tx, teams: Collection[str], now: datetime) -> set[str]:
     """Return the ids of the teams' guests that have an exclusion."""
+    return set(exclusions(tx, teams, now))
+
+
+def exclusions(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, Exclusion]:
+    """Return the exclusions of the teams' guests, by id."""
     marked = tx.found(("maybe excluded", *teams), lambda: selection_store.maybe_excluded(tx, teams, TAG))
-    return {guest.id for guest in marked if exclusion_of(guest, now)}
+    return {guest.id: exclusion for guest in marked if (exclusion := exclusion_of(guest, now))}
 
 
 def read_ahead(tx: Tx, teams: Collection[str], guests: Iterable[GuestSummary]) -> None:

@@ -1,5 +1,6 @@
 """The CVE report as a message, for the targets that want it each week or month."""
 
+from collections.abc import Iterable
 from dataclasses import asdict, replace
 from datetime import datetime
 from typing import NamedTuple
@@ -59,7 +60,15 @@ def compose(tx: Tx, due: Due, settings: Settings, now: datetime) -> Message:
         if name not in attached
     ]
     doubts = [ReportItem(name=text) for text in (*summary.warnings, *notes)]
-    sections = {"Open at the end of the period": _open(report), "Limitations of this report": doubts}
+    sections = {
+        "Time to fix": [ReportItem(name=row.describe()) for row in summary.time_to_fix],
+        "Open at the end of the period": _open(one for one in report.records if not one.excluded),
+        "Out of scope": [
+            ReportItem(name=one.name, status="excluded", lines=[one.describe()]) for one in report.excluded
+        ],
+        "Open on excluded guests": _open(one for one in report.records if one.excluded),
+        "Limitations of this report": doubts,
+    }
     made = message.of_sections(
         "cve.report",
         stamp(now),
@@ -89,9 +98,9 @@ def _files(report: CveReport) -> dict[str, bytes]:
     return {f"{name}.html": cve_file.as_html(report), f"{name}.csv": cve_file.as_csv(report)}
 
 
-def _open(report: CveReport) -> list[ReportItem]:
+def _open(records: Iterable[CveRecord]) -> list[ReportItem]:
     groups: dict[tuple[str, str], list[CveRecord]] = {}
-    for record in report.records:
+    for record in records:
         if record.status in {"overdue", "open"}:
             groups.setdefault((record.cve, record.status), []).append(record)
     return [

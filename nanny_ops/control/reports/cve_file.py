@@ -1,12 +1,14 @@
 """The CVE report as files: one printable page that loads nothing, and CSV."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import fields
 from functools import cache
 from pathlib import Path
 
-from jinja2 import Environment, StrictUndefined, Template
+from jinja2 import Environment, FileSystemLoader, StrictUndefined, Template
 
+from nanny_ops.control.reports import cve_chart
 from nanny_ops.control.reports.period import Period
 from nanny_ops.control.support import csv_table
 from nanny_ops.protocol.cve_report import STATUS_WORDS, CveRecord, CveReport, CveReportSummary
@@ -39,23 +41,23 @@ def name_of(summary: CveReportSummary) -> str:
 
 
 def tone_of(summary: CveReportSummary) -> str:
-    """Return ``ok`` only if nothing is open and everything is known."""
-    if "overdue" in summary.counts:
+    """Return ``ok`` only if nothing is open and everything is known, apart from excluded guests."""
+    counts = Counter(summary.counts) - Counter(summary.excluded_counts)
+    if "overdue" in counts:
         return "bad"
-    return (
-        "warn" if summary.counts.keys() & {"open", "not_covered"} or summary.warnings or summary.unscheduled else "ok"
-    )
+    return "warn" if counts.keys() & {"open", "not_covered"} or summary.warnings or summary.unscheduled else "ok"
 
 
 def as_html(report: CveReport) -> bytes:
     """Return the printable page."""
     sections = {name: [one for one in report.records if one.status in some] for name, some in SECTIONS.items()}
     values = {"days": days_of(report.summary), "tone": tone_of(report.summary), "sections": sections}
-    return _template().render(summary=report.summary, gaps=report.gaps, **values).encode(errors="replace")
+    chart = cve_chart.draw(report.summary.open_by_day)
+    return _template().render(vars(report), chart=chart, **values).encode(errors="replace")
 
 
 def as_csv(report: CveReport) -> bytes:
-    """Return all records. Gaps and warnings are rows without a CVE, so that the file alone does not look clean."""
+    """Return all records. Gaps, exclusions and warnings are rows without a CVE, so that the file is complete."""
     return csv_table.write(COLUMNS, ([row.get(name) for name in COLUMNS] for row in _rows(report)))
 
 
@@ -66,12 +68,17 @@ def _rows(report: CveReport) -> Iterator[Mapping[str, object]]:
             yield {**vars(gap), "status": f"target_{gap.coverage}", "note": gap.why}
         if not gap.scheduled:
             yield {**vars(gap), "status": "target_unscheduled", "note": "No schedule patches it."}
+    for guest in report.excluded:
+        yield {**vars(guest), "status": "target_excluded", "note": guest.describe(), "excluded": True}
     yield from ({"status": "warning", "note": warning} for warning in report.summary.warnings)
 
 
 @cache
 def _template() -> Template:
-    environment = Environment(autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True)
+    loader = FileSystemLoader(Path(__file__).parent)
+    environment = Environment(
+        loader=loader, autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
+    )
     environment.filters["plural"] = counted
     environment.globals.update(WORDS=STATUS_WORDS, TONES=TONES, COVERAGES=COVERAGES, MAX_ROWS=MAX_ROWS)
-    return environment.from_string(Path(__file__).with_name("cve_report.html.j2").read_text())
+    return environment.get_template("cve_report.html.j2")

@@ -1,9 +1,9 @@
 """The CVE report: each CVE as it stood at the end of a period, and the hosts and guests of which less is known."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import datetime, timedelta
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
 from typing import cast, get_args
 
 from nanny_ops.control.accounts.principal import Person
@@ -14,19 +14,32 @@ from nanny_ops.control.advisories.store import acceptance_store, history_store
 from nanny_ops.control.advisories.store.acceptance_store import Acceptance
 from nanny_ops.control.advisories.store.exposure_store import Exposure, MatchedTarget
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.reports import wording
+from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.fleet.left_alone import LeftAlone
+from nanny_ops.control.reports import cve_figures, wording
 from nanny_ops.control.reports.period import Period
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.cve import STATE_WORDS
-from nanny_ops.protocol.cve_report import STATUS_WORDS, CveGap, CveRecord, CveReport, CveReportSummary, Status
+from nanny_ops.protocol.cve_report import (
+    STATUS_WORDS,
+    CveExcludedGuest,
+    CveGap,
+    CveRecord,
+    CveReport,
+    CveReportSummary,
+    Status,
+)
+from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.text.clock import stamp, stamp_optional
+from nanny_ops.protocol.text.clock import parse_stamp, stamp, stamp_optional
 from nanny_ops.protocol.text.plural import counted
 
 STATUSES: tuple[Status, ...] = get_args(Status)
 TARGETS = ("host or guest", "hosts and guests")
+#: The ends of a vulnerability that prove a fix.
+FIXED = frozenset({"fixed", "removed"})
 
 
 @dataclass(frozen=True)
@@ -40,6 +53,7 @@ class _Context:
     acceptances: Mapping[tuple[str, str], Sequence[Acceptance]]
     idle_orders: Collection[str]
     teams: Mapping[str, str]
+    exclusions: Mapping[str, Exclusion]
 
     def within(self, at: datetime | None) -> datetime | None:
         return at if at and at < self.until else None
@@ -49,6 +63,11 @@ class _Context:
             if row.target_id in ("", vuln.target_id) and row.created_at <= at < (row.removed_at or row.until):
                 return row
         return None
+
+    def is_excluded(self, vuln: Exposure, at: datetime) -> bool:
+        """Return whether an exclusion had begun; a later one must not improve the past, but a tag has no date."""
+        found = self.exclusions.get(vuln.target_id)
+        return found is not None and (found.has_tag or not found.created_at or parse_stamp(found.created_at) <= at)
 
 
 def build(
@@ -60,15 +79,18 @@ def build(
     targets = [row for row in advisory_query.targets(tx, person, None) if target_id in ("", row.id)]
     if target_id and not (targets or vulns):
         raise NotFound(f"There is no guest or agent '{target_id[:64]}' with records in this period.")
-    acceptances = defaultdict[tuple[str, str], list[Acceptance]](list)
-    for row in acceptance_store.of_teams(tx, person.teams):
-        acceptances[row.team_id, row.cve].append(row)
-    teams = {key: name for key, name in team_store.names(tx).items() if key in person.teams}
-    idle = history_store.without_changes(tx, {one.order_id for one in vulns})
-    context = _Context(period.until, period.until > now, deadline.days_of(settings), acceptances, idle, teams)
+    context = _context(tx, person, settings, period, now, vulns)
     records = sorted((_record(vuln, context) for vuln in vulns), key=_urgency)
-    gaps = list(_gaps(tx, targets, teams, now))
-    counts = Counter(record.status for record in records)
+    in_scope = [row for row in targets if row.id not in context.exclusions]
+    unsupported = left_alone.of_guests(tx, [row.id for row in in_scope])
+    teams, excluded = context.teams, _excluded(targets, records, context)
+    gaps = list(_gaps(tx, in_scope, unsupported, teams, now))
+    first = history_store.first_seen(tx, person.teams)
+    warnings = [
+        *advisory_query.coverage(tx, person, now, context.exclusions).warnings,
+        *_warnings(tx, person, cve, len(unsupported), now),
+        *_missing_times(settings, period, first, now),
+    ]
     named = [targets[0].name if targets else records[0].name] if target_id else []
     newest, _ = audit_store.page(tx, audit_store.Filter(person.teams), 1, 0)
     summary = CveReportSummary(
@@ -76,19 +98,51 @@ def build(
         until=stamp(period.until),
         made_at=stamp(now),
         scope=wording.line(", ".join(filter(None, [*(f"team {name}" for name in teams.values()), cve, *named]))),
-        verdict=_verdict(counts, len(targets), gaps),
-        counts={status: counts[status] for status in STATUSES if counts[status]},
+        verdict=_verdict(records, len(in_scope), gaps, len(excluded)),
+        counts=_count(records),
         targets=dict(Counter(row.coverage for row in targets)),
         unscheduled=sum(not gap.scheduled for gap in gaps),
-        warnings=list(_warnings(tx, person, settings, period, now, cve)),
+        warnings=warnings,
         deadlines=dict(context.days),
         feeds=[
             f"{feed.name}: {feed.state}" + (f", {feed.source}, {feed.fetched_at[:10]}" if feed.fetched_at else "")
             for feed in advisory_query.feeds(tx, person, now)
         ],
         audit_hash=newest[0].hash if newest else "",
+        time_to_fix=cve_figures.time_to_fix(records),
+        open_by_day=_open_by_day(records, settings, period, first, now),
+        excluded=len(excluded),
+        excluded_counts=_count(one for one in records if one.excluded),
     )
-    return CveReport(summary=summary, records=records, gaps=gaps)
+    return CveReport(summary=summary, records=records, gaps=gaps, excluded=excluded)
+
+
+def _context(
+    tx: Tx, person: Person, settings: Settings, period: Period, now: datetime, vulns: Sequence[Exposure]
+) -> _Context:
+    acceptances = defaultdict[tuple[str, str], list[Acceptance]](list)
+    for row in acceptance_store.of_teams(tx, person.teams):
+        acceptances[row.team_id, row.cve].append(row)
+    return _Context(
+        until=period.until,
+        is_current=period.until > now,
+        days=deadline.days_of(settings),
+        acceptances=acceptances,
+        idle_orders=history_store.without_changes(tx, {one.order_id for one in vulns}),
+        teams={key: name for key, name in team_store.names(tx).items() if key in person.teams},
+        exclusions=left_alone.exclusions(tx, person.teams, now),
+    )
+
+
+def _open_by_day(
+    records: Sequence[CveRecord], settings: Settings, period: Period, first: datetime | None, now: datetime
+) -> dict[str, int]:
+    """Leave out the days before the first record and those with deleted records, since their number is unknown."""
+    if first is None:
+        return {}
+    kept_since = now - timedelta(days=days) if (days := settings.operation_retention_days) else first
+    start, end = max(period.since, first, kept_since), period.until - timedelta.resolution
+    return cve_figures.open_by_day(records, start.astimezone(UTC).date(), end.astimezone(UTC).date())
 
 
 def _has_fix(vuln: Exposure) -> bool:
@@ -97,11 +151,12 @@ def _has_fix(vuln: Exposure) -> bool:
 
 def _record(vuln: Exposure, context: _Context) -> CveRecord:
     closed, installed, fixable = map(context.within, (vuln.closed_at, vuln.installed_at, vuln.fixable_at))
-    due, end = deadline.due_at(vuln, context.days) if fixable else None, closed or context.until - timedelta.resolution
-    accepted = context.acceptance(vuln, end)
-    is_late = due is not None and due < end and not accepted
+    end = closed or context.until - timedelta.resolution
+    accepted, is_excluded = context.acceptance(vuln, end), context.is_excluded(vuln, end)
+    due = deadline.due_at(vuln, context.days) if fixable and not is_excluded else None
+    is_late, closed_as = due is not None and due < end and not accepted, vuln.closed_as if closed else ""
     if closed:
-        status = cast("Status", "late" if is_late and vuln.closed_as in {"fixed", "removed"} else vuln.closed_as)
+        status = cast("Status", "late" if is_late and closed_as in FIXED else closed_as)
         note = "The package was removed." if (status, vuln.closed_as) == ("late", "removed") else ""
     else:
         status = "accepted" if accepted else "overdue" if is_late else "open"
@@ -132,34 +187,78 @@ def _record(vuln: Exposure, context: _Context) -> CveRecord:
         note=note,
         target_id=vuln.target_id,
         team=context.teams[vuln.team_id],
+        # A check may have found the fix before a feed named it.
+        seconds_to_fix=max(0, int((end - fixable).total_seconds())) if fixable and closed_as in FIXED else None,
+        met_deadline=_met_deadline(due, end, closed_as, is_late=is_late),
+        excluded=is_excluded,
     )
 
 
-def _urgency(one: CveRecord) -> tuple[int, bool, int, str, str, str]:
+def _met_deadline(due: datetime | None, end: datetime, closed_as: str, *, is_late: bool) -> bool | None:
+    """Return the verdict on a deadline; deleting an overdue guest does not undo that the deadline was missed."""
+    if due is None or closed_as == "withdrawn":
+        return None
+    if is_late:
+        return False
+    return True if closed_as in FIXED and end <= due else None
+
+
+def _urgency(one: CveRecord) -> tuple[int, bool, bool, int, str, str, str]:
     rank = -totals.RANKS[one.severity]
-    return STATUSES.index(one.status), not one.exploited, rank, one.cve, one.name, one.first_seen_at
+    return STATUSES.index(one.status), one.excluded, not one.exploited, rank, one.cve, one.name, one.first_seen_at
 
 
-def _gaps(tx: Tx, targets: Sequence[MatchedTarget], teams: Mapping[str, str], now: datetime) -> Iterator[CveGap]:
-    """Yield what is not fully covered or in no schedule, the unknown first."""
+def _gaps(
+    tx: Tx,
+    targets: Sequence[MatchedTarget],
+    unsupported: Mapping[str, LeftAlone],
+    teams: Mapping[str, str],
+    now: datetime,
+) -> Iterator[CveGap]:
+    """Yield what is not fully covered or in no schedule, the unknown first; a schedule skips unsupported guests."""
     scheduled = {place for team_id in teams for place in schedule_cover.with_cron(tx, team_id, now).scheduled}
     for row in sorted(targets, key=lambda row: (row.coverage not in {"unknown", "not_covered"}, row.name, row.id)):
-        if not (is_scheduled := (row.scope, row.target) in scheduled) or row.coverage != "covered":
+        is_scheduled = (row.scope, row.target) in scheduled and row.id not in unsupported
+        if not is_scheduled or row.coverage != "covered":
             yield CveGap(
                 name=wording.line(row.name),
                 target=_kind(row.target),
                 coverage=row.coverage,
-                why=row.why,
+                why=unsupported[row.id].reason if row.id in unsupported else row.why,
                 scheduled=is_scheduled,
                 target_id=row.id,
                 team=teams[row.team_id],
             )
 
 
-def _verdict(counts: Mapping[Status, int], total: int, gaps: Sequence[CveGap]) -> str:
-    parts = ", ".join(f"{counts[status]:,} {STATUS_WORDS[status]}" for status in STATUSES if counts.get(status))
+def _excluded(
+    targets: Sequence[MatchedTarget], records: Sequence[CveRecord], context: _Context
+) -> list[CveExcludedGuest]:
+    still_open = Counter(one.target_id for one in records if one.closed_at is None)
+    return [
+        CveExcludedGuest(
+            name=wording.line(row.name),
+            target=_kind(row.target),
+            exclusion=replace(exclusion, reason=wording.line(exclusion.reason)),
+            coverage=row.coverage,
+            open=still_open[row.id],
+            target_id=row.id,
+            team=context.teams[row.team_id],
+        )
+        for row in sorted(targets, key=lambda row: (row.name, row.id))
+        if (exclusion := context.exclusions.get(row.id))
+    ]
+
+
+def _count(records: Iterable[CveRecord]) -> dict[Status, int]:
+    counts = Counter(record.status for record in records)
+    return {status: counts[status] for status in STATUSES if counts[status]}
+
+
+def _verdict(records: Sequence[CveRecord], total: int, gaps: Sequence[CveGap], excluded: int) -> str:
+    parts = ", ".join(f"{number:,} {STATUS_WORDS[status]}" for status, number in _count(records).items())
     vulns = (
-        f"{counted(sum(counts.values()), 'vulnerability', 'vulnerabilities')}: {parts}."
+        f"{counted(len(records), 'vulnerability', 'vulnerabilities')}: {parts}."
         if parts
         else "No vulnerability was recorded."
     )
@@ -171,14 +270,27 @@ def _verdict(counts: Mapping[Status, int], total: int, gaps: Sequence[CveGap]) -
         "in no schedule": sum(not gap.scheduled for gap in gaps),
     }
     doubts = ", ".join(f"{number:,} {words}" for words, number in rest.items() if number)
-    return f"{vulns} {counted(total, *TARGETS)}: {doubts or ('all covered and scheduled' if total else 'none known')}."
+    state = doubts or ("all covered and scheduled" if total else "none known")
+    if not excluded:
+        return f"{vulns} {counted(total, *TARGETS)}: {state}."
+    outside = counted(excluded, "excluded guest")
+    if still_open := sum(one.excluded and one.status == "open" for one in records):
+        outside += f", with {still_open:,} of the open vulnerabilities"
+    inside = f" {counted(total, *TARGETS)} in scope: {state}." if total else ""
+    return f"{vulns}{inside} Out of scope: {outside}."
 
 
-def _warnings(tx: Tx, person: Person, settings: Settings, period: Period, now: datetime, cve: str) -> Iterator[str]:
-    yield from advisory_query.coverage(tx, person, now).warnings
+def _warnings(tx: Tx, person: Person, cve: str, unsupported: int, now: datetime) -> Iterator[str]:
+    if unsupported:
+        yield (
+            f"nanny-ops cannot patch {counted(unsupported, 'guest')}. If another tool patches a guest, list the guest "
+            "as out of scope with 'nanny-ops guest exclude GUEST --reason TEXT'."
+        )
     if cve and not advisory_query.show(tx, person, cve, now)[0].listed:
         yield f"No feed lists {cve}. It may be too new, or the ID may be wrong."
-    first = history_store.first_seen(tx, person.teams)
+
+
+def _missing_times(settings: Settings, period: Period, first: datetime | None, now: datetime) -> Iterator[str]:
     if first is None:
         yield "There are no records, so it is not known whether advisories were matched during the period."
     elif first.date() > period.since.date():

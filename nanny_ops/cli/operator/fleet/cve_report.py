@@ -52,6 +52,8 @@ def print_report(report: CveReport, limit: int) -> None:
     summary = report.summary
     print(printable(f"From {_minute(summary.since)} to {_minute(summary.until)} UTC, {summary.scope}"))
     print(printable(summary.verdict))
+    _print_section("Time to fix:", [row.describe() for row in summary.time_to_fix])
+    _print_section("Out of scope:", [f"{guest.name}: {guest.describe()}" for guest in report.excluded[:limit]])
     if report.records:
         print()
         rows = [
@@ -62,3 +64,9 @@ def print_report(report: CveReport, limit: int) -> None:
     if rest := len(report.records[limit:]):
         print(f"{counted(rest, 'more vulnerability', 'more vulnerabilities')}; --output report.csv has all.")
     warn(*summary.warnings)
+
+
+def _print_section(heading: str, lines: list[str]) -> None:
+    """Print sentences, which a script that reads the table does not take for rows."""
+    if lines:
+        print(f"\n{heading}", *(f"- {printable(line)}" for line in lines), sep="\n")
