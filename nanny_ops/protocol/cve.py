@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from annotated_types import MaxLen, MinLen
 
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.action import OfferedAction
 
 #: ``not_running``: the fix is installed, but the old code still runs. ``needs_subscription``: only a paid repository
 #: has the fix. ``not_covered``: no feed describes what is installed. ``unknown``: the data is missing or stale.
@@ -98,8 +99,8 @@ class CveFinding:
 
     @property
     def shown_state(self) -> str:
-        """Return the state as people see it: ``fixed`` if the target was exposed before."""
-        return FIXED if self.fixed_at else self.state
+        """Return the state as people see it: ``fixed`` if the target was exposed before, or is known to run the fix."""
+        return FIXED if self.fixed_at or (self.state == "not_affected" and self.fixed_version) else self.state
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -170,11 +171,14 @@ class CveAcceptance:
 class Cve(CveRow):
     """A CVE with the states of all hosts and guests; containers count with the kernel of their node."""
 
-    #: Whether any feed lists it.
+    #: Whether any feed lists it, or the changelog of a kernel names it.
     listed: bool
     acceptances: list[CveAcceptance] = field(default_factory=list)
-    #: How many of those that are ``not_affected`` now were exposed before.
+    #: How many of those that are ``not_affected`` now were exposed before, or run a kernel with a proven fix.
     fixed: int = 0
+    #: How to fix it in the kernel of the nodes, and the commands that the text names.
+    advice: str = ""
+    actions: list[OfferedAction] = field(default_factory=list)
 
     @property
     def shown_targets(self) -> dict[str, int]:

@@ -76,9 +76,10 @@ def osv(*updates: tuple[str, str, Mapping[str, str]], ecosystem: str = "AlmaLinu
     return file.getvalue()
 
 
-def kev(*names: str) -> bytes:
+def kev(*names: str, vendor: str = "Example", product: str = "Server") -> bytes:
     """Return a catalogue of exploited holes."""
-    return _json({"count": len(names), "vulnerabilities": [{"cveID": name, "shortDescription": ""} for name in names]})
+    about = {"shortDescription": "", "vendorProject": vendor, "product": product}
+    return _json({"count": len(names), "vulnerabilities": [{"cveID": name, **about} for name in names]})
 
 
 def epss(scores: Mapping[str, float]) -> bytes:

@@ -6,11 +6,12 @@ from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
 
-from nanny_ops.control.advisories import matching, target
+from nanny_ops.control.advisories import component, matching, node_kernel, target
 from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import package_set_store, patch_status_store
+from nanny_ops.control.fleet.store import kernel_set_store, package_set_store, patch_status_store
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.installed import InstalledPackage
 
 
@@ -35,7 +36,7 @@ def of_target(tx: Tx, place: TargetId) -> list[Fix] | None:
         return None
     return [
         Fix(one.cve, name, one.fixed_version, one.exploited, one.severity == "negligible" and not one.exploited)
-        for one in match.findings().values()
+        for one in (*match.findings().values(), *match.minor)
         if one.state in {"fix_available", "needs_subscription"}
         for name in one.binaries
     ]
@@ -75,13 +76,29 @@ def doubt(tx: Tx, place: TargetId, cve: str, now: datetime) -> str:
     if "unknown" in states or exposure_store.is_unproven(tx, *place, cve):
         return f"It is unknown whether the target is exposed to {cve}; 'nanny-ops cve show' shows why."
     release, facts = matching.release_of(installed), knowledge.facts(tx, [cve])[cve]
-    state, why = target.state_without_finding(coverage, why, release, match.not_covered, facts)
+    kernel = node_kernel.under(tx, installed.team_id, place, cve, now)
+    if kernel and kernel[1].state != "not_affected":
+        return f"The kernel that the target runs is not known to have the fix for {cve}. {kernel[1].note}"
+    if kernel and all(map(component.is_kernel, facts.packages)):
+        return ""
+    others = [name for name in match.not_covered if not (kernel and name == component.KERNEL)]
+    state, why = target.state_without_finding(coverage, why, release, others, facts)
     return "" if state == "not_affected" else f"It is unknown whether the target is exposed to {cve}. {why}"
 
 
+def maintenance(tx: Tx, place: TargetId, cve: str, now: datetime) -> Advice:
+    """Return the maintenance that fixes a CVE in the kernel of a node, or of a container's node; else nothing."""
+    kept = patch_status_store.find(tx, *place)
+    kernel = kept and node_kernel.under(tx, kept.team_id, place, cve, now)
+    if not (kept and kernel):
+        return Advice()
+    return node_kernel.in_one(node_kernel.maintenance(tx, [kept.team_id], [cve], now, only=kernel[0]))
+
+
 def is_known(tx: Tx, cve: str) -> bool:
-    """Return whether the feed of some distribution lists a CVE."""
-    return bool(matching.knowledge_of(tx).facts(tx, [cve])[cve].listed_by)
+    """Return whether a feed knows the packages of a CVE, or the changelog of a kernel names it."""
+    facts = matching.knowledge_of(tx).facts(tx, [cve])[cve]
+    return bool(facts.listed_by or facts.packages) or kernel_set_store.names(tx, cve)
 
 
 def not_running(tx: Tx, place: TargetId, cve: str) -> bool:

@@ -4,7 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from nanny_ops.control.advisories import component
+from nanny_ops.control.advisories import changelog, component
+from nanny_ops.control.advisories import version as package_version
 from nanny_ops.control.advisories.matching import Finding, Match
 from nanny_ops.control.advisories.store import history_store
 from nanny_ops.control.advisories.store.exposure_store import Exposure, MatchedTarget
@@ -84,20 +85,39 @@ def _settle(seen: Observation, old: Exposure, now: datetime) -> Exposure:
     verdicts = [verdict for verdict in seen.match.verdicts if verdict.component.source == old.package]
     if is_kernel and not installed.kernel:
         return old
+    if old.package == changelog.PACKAGE and component.KERNEL in seen.match.not_covered:
+        return _settle_by_changelog(seen, old, now)
     if not verdicts:
         is_replaced = (component.KERNEL if is_kernel else old.package) in seen.match.not_covered
         return replace(old, closed_at=now, closed_as="not_covered" if is_replaced else "removed")
     if any(verdict.component.version == old.version or old.cve in verdict.unfixed for verdict in verdicts):
         return replace(old, closed_at=now, closed_as="withdrawn")
-    row = _installed(old, old, installed)
     binaries = {name for verdict in verdicts for name in verdict.component.binaries}
     if not is_kernel and (note := _still_running(seen, binaries)):
         is_unknown = installed.stale is None and not seen.needs_restart
-        return replace(row, state="unknown" if is_unknown else "not_running", note=note)
+        return replace(_installed(old, old, installed), state="unknown" if is_unknown else "not_running", note=note)
+    return _fixed(old, installed)
+
+
+def _settle_by_changelog(seen: Observation, old: Exposure, now: datetime) -> Exposure:
+    """Return the same for Proxmox's kernel, where only the changelog of the running kernel proves a fix."""
+    if (kernels := seen.match.kernels) is None:
+        return replace(old, state="unknown", note=changelog.UNREAD)
+    answer, running = kernels.answer(old.cve), kernels.running
+    if answer.state == "not_affected":
+        return _fixed(old, seen.installed)
+    if answer.fixed_version:  # it has become a minor one
+        return replace(old, closed_at=now, closed_as="withdrawn")
+    if not running.unread and package_version.is_older("deb", running.version, old.fixed_version) is False:
+        return replace(old, closed_at=now, closed_as="not_covered")  # no update would ever close it
+    return replace(old, state="unknown", note=answer.note)
+
+
+def _fixed(old: Exposure, installed: Installed) -> Exposure:
     # Code that had to wait for a restart runs since then, not since the check before it.
     restarted_at = installed.restarted_at if old.installed_at else None
     effective_at = max(filter(None, (installed.seen_at, restarted_at, old.first_seen_at)))
-    return replace(row, closed_at=effective_at, closed_as="fixed", note="")
+    return replace(_installed(old, old, installed), closed_at=effective_at, closed_as="fixed", note="")
 
 
 def _still_running(seen: Observation, binaries: set[str]) -> str:

@@ -10,8 +10,9 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
 
-from nanny_ops.control.advisories import component
+from nanny_ops.control.advisories import changelog, component
 from nanny_ops.control.advisories import version as package_version
+from nanny_ops.control.advisories.changelog import Kernels
 from nanny_ops.control.advisories.component import Component
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.feeds import content as feed_content
@@ -20,7 +21,7 @@ from nanny_ops.control.advisories.store import feed_store
 from nanny_ops.control.advisories.version import Scheme
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.installed import Installed
-from nanny_ops.control.fleet.store import package_set_store
+from nanny_ops.control.fleet.store import kernel_set_store, package_set_store
 from nanny_ops.protocol.cve import CveState, Severity
 
 #: Entries of a cache at which it starts anew.
@@ -59,6 +60,10 @@ class Match(NamedTuple):
     unfixed: str
     #: How many of ``not_covered`` no repository offers.
     unoffered: int = 0
+    #: Proxmox's kernels, if one of them runs.
+    kernels: Kernels | None = None
+    #: Their fixes that are neither exploited nor rated high. One update may have hundreds, so they are not recorded.
+    minor: tuple[Finding, ...] = ()
 
     def findings(self) -> dict[tuple[str, str], Finding]:
         """Return the findings by CVE and source package."""
@@ -98,7 +103,7 @@ class Knowledge:
     def match(self, tx: Tx, installed: Installed) -> Match | None:
         """Return the vulnerabilities of a target; None without advisories for its release, or without its packages."""
         release = release_of(installed)
-        key = (installed.set_id, installed.kernel, installed.kernel_build, installed.in_container)
+        key = (installed.set_id, installed.kernel, installed.kernel_build, installed.in_container, installed.kernels_id)
         if release not in self.releases:
             return None
         known = self._matches = self._matches if len(self._matches) < MAX_SETS else {}
@@ -113,7 +118,22 @@ class Knowledge:
         components, not_covered, unoffered = component.sort(package_set.system, package_set.packages, installed)
         verdicts = self._judge(tx, release_of(installed), components)
         unfixed = sorted({verdict.component.name for verdict in verdicts if verdict.unfixed})
-        return Match(verdicts, not_covered, " ".join(unfixed), unoffered)
+        match = Match(verdicts, not_covered, " ".join(unfixed), unoffered)
+        key = installed.kernels_id
+        kernels = Kernels.of(kernel_set_store.get(tx, [key]).get(key, ())) if key and installed.kernel else None
+        return self._with_kernels(tx, match, kernels) if kernels else match
+
+    def _with_kernels(self, tx: Tx, match: Match, kernels: Kernels) -> Match:
+        """Add the fixes that the running kernel lacks according to the changelogs."""
+        found = (kernel_finding(kernels, cve, facts) for cve, facts in self.facts(tx, kernels.lacking()).items())
+        major, minor = list[Finding](), list[Finding]()
+        for one in found:
+            if one.fixed_version:
+                (major if one.exploited or one.severity in {"high", "critical"} else minor).append(one)
+        binaries = tuple(sorted({name for one in major for name in one.binaries}))
+        part = Component(changelog.PACKAGE, changelog.PACKAGE, kernels.running.version, binaries)
+        verdicts = (*match.verdicts, Verdict(part, tuple(major), frozenset()))
+        return match._replace(verdicts=verdicts, kernels=kernels, minor=tuple(minor))
 
     def unfixed(self, tx: Tx, release: str, names: Collection[str]) -> list[Finding]:
         """Return the vulnerabilities that ``Verdict.unfixed`` only names; all versions of a package have them."""
@@ -151,6 +171,13 @@ def knowledge_of(tx: Tx) -> Knowledge:
 @lru_cache(maxsize=1)
 def _knowledge(_digests: tuple[tuple[str, str], ...], releases: frozenset[str]) -> Knowledge:
     return Knowledge(releases)
+
+
+def kernel_finding(kernels: Kernels, cve: str, facts: Facts) -> Finding:
+    """Return the state of a CVE in the running one of Proxmox's kernels."""
+    state, note, fixed_version, binaries = kernels.answer(cve)
+    rated = facts.severity, facts.exploited
+    return Finding(cve, changelog.PACKAGE, kernels.running.version, fixed_version, state, *rated, note, binaries)
 
 
 def release_of(installed: Installed) -> str:

@@ -6,8 +6,10 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, cast, get_args
 
+import msgspec
+
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.advisories import acceptance, component, matching, target, totals
+from nanny_ops.control.advisories import acceptance, changelog, component, matching, node_kernel, target, totals
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.feeds import content as feed_content
 from nanny_ops.control.advisories.feeds import kev
@@ -17,7 +19,17 @@ from nanny_ops.control.advisories.store import acceptance_store, exposure_store,
 from nanny_ops.control.advisories.store.exposure_store import COUNTED, Exposure, MatchedTarget, Total, TotalFilter
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
-from nanny_ops.protocol.cve import AdvisoryFeed, Coverage, Cve, CveCoverage, CveFinding, CveRow, CveState, CveTarget
+from nanny_ops.protocol.cve import (
+    FIXED,
+    AdvisoryFeed,
+    Coverage,
+    Cve,
+    CveCoverage,
+    CveFinding,
+    CveRow,
+    CveState,
+    CveTarget,
+)
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 from nanny_ops.protocol.text.plural import counted
@@ -136,7 +148,10 @@ def of_target(
     row = exposure_store.targets(tx, person.teams, [key]).get(key) or target.visible(tx, person, key)
     knowledge = matching.knowledge_of(tx)
     vulns: list[Exposure | Finding] = [*exposure_store.open_on(tx, [key])]
-    vulns += knowledge.unfixed(tx, row.release, row.unfixed.split()) if everything else ()
+    if everything:
+        recorded = {(vuln.cve, vuln.package) for vuln in vulns}
+        vulns += [one for one in node_kernel.minor(tx, row) if (one.cve, one.package) not in recorded]
+        vulns += knowledge.unfixed(tx, row.release, row.unfixed.split())
     facts, reasons = knowledge.facts(tx, {vuln.cve for vuln in vulns}), _reasons(tx, [row.team_id], now)
     found = [_finding(row, vuln, facts[vuln.cve], reasons) for vuln in vulns]
     found = [one for one in found if everything or _is_open(one)]
@@ -150,13 +165,26 @@ def show(tx: Tx, person: Person, cve: str, now: datetime) -> tuple[Cve, list[Cve
     rows, facts = _targets(tx, person.teams), matching.knowledge_of(tx).facts(tx, [cve])[cve]
     reasons, found = _reasons(tx, person.teams, now), dict[str, CveFinding]()
     vulns: list[tuple[str, Exposure | Finding]] = [*_unfixed(tx, person.teams, cve, facts)]
-    vulns += [(vuln.target_id, vuln) for vuln in exposure_store.open_to(tx, person.teams, cve)]
+    records, kernels = exposure_store.open_to(tx, person.teams, cve), node_kernel.findings(tx, person.teams, cve, now)
+    if kernels and not any(map(component.is_kernel, facts.packages)):  # only a changelog says so
+        facts = msgspec.structs.replace(facts, packages=(*facts.packages, changelog.PACKAGE))
+    in_kernel: dict[str, Exposure | Finding] = dict(kernels)
+    in_kernel |= {vuln.target_id: vuln for vuln in records if vuln.package == changelog.PACKAGE}
+    vulns += [(key, vuln) for key, vuln in in_kernel.items() if vuln.state != "not_affected"]
+    vulns += [(vuln.target_id, vuln) for vuln in records if vuln.package != changelog.PACKAGE]
     vulns = [pair for pair in vulns if pair[0] in rows]
     for key, vuln in sorted(vulns, key=lambda pair: -STATES.index(pair[1].state)):  # the most urgent one stays
         found[key] = _finding(rows[key], vuln, facts, reasons)
     packages = sorted({vuln.package for _, vuln in vulns}) or list(facts.packages)
     severity = feed_content.highest(*{one.severity for one in found.values()} or {facts.severity})
-    _add_others(cve, facts, rows.values(), found, _former(history_store.closed(tx, person.teams, cve)))
+    former = _former(history_store.closed(tx, person.teams, cve))
+    of_kernels = {
+        key: _with_history(_finding(rows[key], vuln, facts, reasons), former)
+        for key, vuln in in_kernel.items()
+        if key in rows
+    }
+    _add_others(cve, facts, rows.values(), found, former, of_kernels)
+    advice = node_kernel.in_one(node_kernel.maintenance(tx, person.teams, [cve], now))
     counts = Counter(one.state for one in found.values())
     accepted = [row for row in acceptance_store.of_teams(tx, person.teams, now) if row.cve == cve]
     return Cve(
@@ -169,8 +197,14 @@ def show(tx: Tx, person: Person, cve: str, now: datetime) -> tuple[Cve, list[Cve
         targets={state: counts[state] for state in STATES if counts[state]},
         listed=facts != Facts(),
         acceptances=[acceptance.to_response(row, now) for row in accepted],
-        fixed=sum(one.fixed_at is not None for one in found.values()),
-    ), sorted(found.values(), key=lambda one: (STATES.index(one.state), not one.fixed_at, one.name, one.target_id))
+        fixed=sum(one.shown_state == FIXED for one in found.values()),
+        advice=str(advice),
+        actions=advice.actions,
+    ), sorted(found.values(), key=_rank)
+
+
+def _rank(one: CveFinding) -> tuple[int, bool, str, str]:
+    return STATES.index(one.state), one.shown_state != FIXED, one.name, one.target_id
 
 
 def _has_advisories(tx: Tx) -> bool:
@@ -209,6 +243,7 @@ def _finding(
     row: MatchedTarget, vuln: Exposure | Finding, facts: Facts, reasons: Mapping[tuple[str, str], str]
 ) -> CveFinding:
     reason = reasons.get((vuln.cve, row.id)) or reasons.get((vuln.cve, row.team_id))
+    reason = "" if vuln.state == "not_affected" else reason
     return CveFinding(
         cve=vuln.cve,
         state="accepted" if reason else vuln.state,
@@ -251,26 +286,40 @@ def _fixed(vuln: Exposure, doubt: str) -> dict[str, Any]:
     return {"note": note, "package": vuln.package, "first_seen_at": since, "fixed_at": until}
 
 
+def _with_history(one: CveFinding, former: Mapping[tuple[str, str], Exposure]) -> CveFinding:
+    vuln = former.get((one.target_id, one.name))
+    return replace(one, **_fixed(vuln, one.note)) if vuln and one.state == "not_affected" else one
+
+
 def _add_others(
     cve: str,
     facts: Facts,
     rows: Iterable[MatchedTarget],
     found: dict[str, CveFinding],
     former: Mapping[tuple[str, str], Exposure],
+    of_kernels: Mapping[str, CveFinding],
 ) -> None:
-    """Add the targets without a finding; for a vulnerability in the kernel, a container gets the state of its node."""
+    """Add the targets without a finding; for a vulnerability in the kernel, a container gets the state of its node.
+
+    ``of_kernels`` has what the changelogs say, by the id of each machine that runs one of Proxmox's kernels.
+    """
     kernels = [component.is_kernel(name) for name in facts.packages]
     states: dict[tuple[str, ...], tuple[CveState, str]] = {}
     others = [row for row in rows if row.id not in found]
     for row in sorted(others, key=lambda row: target_key.parse(row.target).is_container):
         values: dict[str, Any] = {"cve": cve, "target_id": row.id, "target": _kind(row.target), "name": row.name}
-        if (alike := (row.coverage, row.why, row.release, row.not_covered)) not in states:
-            states[alike] = target.state_without_finding(*alike[:3], row.not_covered.split(), facts)
+        kernel = of_kernels.get(row.id)
+        if (alike := (row.coverage, row.why, row.release, row.not_covered, str(bool(kernel)))) not in states:
+            foreign = [name for name in row.not_covered.split() if not (kernel and name == component.KERNEL)]
+            states[alike] = target.state_without_finding(*alike[:3], foreign, facts)
         own: dict[str, Any] = {"state": states[alike][0], "note": states[alike][1]}
         if own["state"] == "not_affected" and (vuln := former.get((row.id, row.name))):
             own |= _fixed(vuln, own["note"])
+        if kernel and (all(kernels) or own["state"] == "not_affected"):  # its kernel has the fix
+            own = vars(kernel)
         if any(kernels) and target_key.parse(row.target).is_container:
-            host = vars(found[row.host_id]) if row.host_id in found else {"state": "unknown", "note": NO_AGENT}
+            node = of_kernels.get(row.host_id) or found.get(row.host_id)
+            host = vars(node) if node else {"state": "unknown", "note": NO_AGENT}
             # The node answers only for the kernel, and a CVE may be in other packages too.
             is_in_kernel = not host.get("package") or component.is_kernel(host["package"])
             is_telling = host["state"] != "not_affected" or (host.get("fixed_at") and own["state"] == "not_affected")

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from nanny_ops.control.advisories import matching
+from nanny_ops.control.advisories import changelog, matching
 from nanny_ops.control.advisories.feeds.content import SEVERITIES, Facts
 from nanny_ops.control.advisories.store import acceptance_store, exposure_store
 from nanny_ops.control.advisories.store.exposure_store import COUNTED, MatchedTarget, Total
@@ -85,7 +85,7 @@ def save(tx: Tx, totals: Totals, now: datetime) -> None:
     changed = [row for cve, row in totals.by_cve.items() if before.get(cve) != row]
     exposure_store.change_totals(tx, totals.team_id, before.keys() - totals.by_cve.keys(), changed)
     exposure_store.set_counts(tx, totals.counts)
-    new = [row for row in changed if _alarm(row) > _alarm(before.get(row.cve))]
+    new = [row for row in changed if _is_news(row, before.get(row.cve))]
     if new:
         new.sort(key=lambda row: (row.exploited, row.epss, row.cve), reverse=True)
         named = [
@@ -96,6 +96,12 @@ def save(tx: Tx, totals: Totals, now: datetime) -> None:
         detail = {"count": len(new), "cves": named}
         event = fleet_events.Change("cve.exposed", f"cve/{new[0].cve}", name=new[0].cve, detail=detail)
         fleet_events.emit(tx, fleet_events.Place(totals.team_id, "", None, ""), [event], now)
+
+
+def _is_news(row: Total, old: Total | None) -> bool:
+    """Check for a higher alarm. Proxmox's fix is news also if the CVE is open in VMs: it needs a maintenance."""
+    reaches_nodes = old and changelog.PACKAGE in set(row.packages.split()).difference(old.packages.split())
+    return _alarm(row) > _alarm(None if reaches_nodes else old)
 
 
 def _alarm(row: Total | None) -> int:

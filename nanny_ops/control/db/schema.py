@@ -16,7 +16,7 @@ from nanny_ops.control.db import storage_fault
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.engine import LONG_IDLE
 from nanny_ops.control.db.tables.account import identities
-from nanny_ops.control.db.tables.advisory import advisory_feeds
+from nanny_ops.control.db.tables.advisory import advisory_feeds, kernel_sets
 from nanny_ops.control.db.tables.corpus import SEARCH_INDEX
 from nanny_ops.control.db.tables.finding import findings
 from nanny_ops.control.db.tables.installation import installation_problems
@@ -49,6 +49,7 @@ METADATA, *_ = (
     notification_targets,
     identities,
     package_sets,
+    kernel_sets,
     package_exceptions,
     control_planes,
     play_reports,

@@ -9,9 +9,10 @@ from datetime import datetime
 from typing import Any, TypeVar
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import evidence_store, package_set_store, patch_status_store
+from nanny_ops.control.fleet.store import evidence_store, kernel_set_store, package_set_store, patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import SET_BACK, PatchStatus
-from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
+from nanny_ops.protocol.cve import ID as CVE_ID
+from nanny_ops.protocol.installed import InstalledPackage, InstalledReport, KernelChangelog
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import PatchReport, System
 from nanny_ops.protocol.text.clock import EPOCH, parse_stamp, stamp
@@ -27,7 +28,7 @@ OBSOLETE = "is_obsolete"
 UNREAD = "No update check has run since its rollback or restore."
 #: The packages that are kept of each stale service.
 MAX_STALE_PACKAGES = 100
-T = TypeVar("T", InstalledReport, System)
+T = TypeVar("T", InstalledReport, KernelChangelog, System)
 
 
 @dataclass(frozen=True)
@@ -51,6 +52,8 @@ class Installed:
     kernel: str = ""
     kernel_build: str = ""
     in_container: bool = False
+    #: The set of Proxmox's kernels with their changelogs; it is outdated while ``kernel`` is empty.
+    kernels_id: str = ""
     #: The processes that use replaced files, each with the packages of those files; None if that is unknown.
     stale: Mapping[str, Sequence[str]] | None = None
     #: When a reboot or the restart of a service last changed ``stale`` without a check.
@@ -142,10 +145,18 @@ def after_order(tx: Tx, kept: PatchStatus, report: PatchReport, order_id: str, n
         **since,
         **{name: getattr(found, name) for name in ("digest", "architecture", "kernel", "kernel_build", "in_container")},
         "set_id": set_id,
+        "kernels_id": _put_kernels(tx, found, now),
         "seen_at": stamp(now),
         "system": f"{system.id} {system.version}".strip(),
         "stale": stale if found.processes_read else None,
     }
+
+
+def _put_kernels(tx: Tx, found: InstalledReport, now: datetime) -> str:
+    if found.in_container or not found.kernels:
+        return ""
+    kernels = [replace(_plain(one), fixes=sorted(set(filter(CVE_ID.fullmatch, one.fixes)))) for one in found.kernels]
+    return kernel_set_store.put(tx, kernels, now)
 
 
 def _plain(record: T) -> T:

@@ -57,7 +57,7 @@ def _of_other_event(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -
     if kind == "security.waiting":
         return security.of_updates(tx, team_id, record, zone)
     if kind == "cve.exposed":
-        return security.of_cves(detail)
+        return security.of_cves(tx, team_id, record)
     if kind == OWN_PROBLEM:
         return diagnosis.of_own_problems(detail)
     if kind.startswith("finding."):

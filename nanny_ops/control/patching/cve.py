@@ -6,7 +6,7 @@ from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
-from nanny_ops.control.advisories import fixes
+from nanny_ops.control.advisories import fixes, node_kernel
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
@@ -15,6 +15,7 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.cve import normalize
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, PatchTerms
 from nanny_ops.protocol.patch_report import RemainingPackage
 
@@ -58,10 +59,15 @@ def exposed(tx: Tx, terms: PatchTerms, targets: Sequence[Candidate], now: dateti
     return [target for target in targets if not is_closed(tx, terms, target.place, now)]
 
 
-def nobody(terms: PatchTerms) -> str:
-    """Return the sentence for CVEs that no selected target is known to need a patch for."""
+def nobody(tx: Tx, team_id: str, terms: PatchTerms, skipped: Advice, now: datetime) -> Advice:
+    """Return why no selected target gets a patch for some CVEs; ``skipped`` tells of one that is left out."""
     names = " or ".join(map(normalize, terms.cves[:5]))
-    return f"No selected target is known to need a fix for {names}; 'nanny-ops cve show' has the state of each."
+    if steps := node_kernel.maintenance(tx, [team_id], map(normalize, terms.cves), now):
+        lead = f"No selected target gets a patch for {names}. The fix is in the kernel of the nodes. "
+        is_repeated = any(action.code == Action.PATCH_NODES.code for action in skipped.actions)
+        return Advice.of(lead, node_kernel.in_one([*steps, skipped] if skipped and not is_repeated else steps))
+    lead = f"No selected target is known to need a fix for {names}; 'nanny-ops cve show' has the state of each."
+    return Advice.of(lead, " " if skipped else "", skipped)
 
 
 def restrict(tx: Tx, request: PatchRequest, place: TargetId, now: datetime) -> PatchRequest:
@@ -73,6 +79,9 @@ def restrict(tx: Tx, request: PatchRequest, place: TargetId, now: datetime) -> P
     if request.as_shown:
         raise ValidationFailed("cves: is inherited from the dry run of as_shown; omit it.", field="cves")
     names, cves = closing(tx, request.cves, place) or [], " or ".join(map(normalize, request.cves[:5]))
+    # A patch would install a node's kernel without running it.
+    if (not names or target_key.parse(place.key).is_host) and (step := _maintenance(tx, request, place, now)):
+        raise Conflict(Advice.of(f"The fix for {cves} is in the kernel of the node. ", step))
     if wanted := [name for name in names if not first_match(name, request.exclude)]:
         return replace(request, only=wanted)
     if names:
@@ -94,6 +103,10 @@ def security_fixes(tx: Tx, place: TargetId, *, exploited: bool = False) -> list[
 def rated(updates: Sequence[P], names: Collection[str]) -> list[P]:
     """Return pending updates, those of some packages marked as security updates."""
     return [replace(item, security=True) if bare_name(item.name) in names else item for item in updates]
+
+
+def _maintenance(tx: Tx, terms: PatchTerms, place: TargetId, now: datetime) -> Advice:
+    return next(filter(None, (fixes.maintenance(tx, place, cve, now) for cve in map(normalize, terms.cves))), Advice())
 
 
 def _doubt(tx: Tx, terms: PatchTerms, place: TargetId, now: datetime) -> str:

@@ -170,7 +170,7 @@ def _make(
     if not targets:
         # The others that are skipped may not have the CVE at all.
         named = closed if closed and request.policy.cves else skipped
-        raise _no_target(request, named, selection_warning.find(tx, team_id, request.select, request.exclude))
+        raise _no_target(tx, team_id, request, named, now)
     # A canary that is up to date drops out of a selection by updates, and that is not an error.
     strict = only is None and not (request.select.updates or request.policy.cves)
     starts = [one.start for one in spans]
@@ -189,10 +189,12 @@ def _choose(tx: Tx, team_id: str, request: RolloutRequest, start: datetime) -> s
     )
 
 
-def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Sequence[str]) -> ValidationFailed:
+def _no_target(
+    tx: Tx, team_id: str, request: RolloutRequest, skipped: Sequence[Skipped], now: datetime
+) -> ValidationFailed:
     """Return the error for an empty plan; its details have the warnings, and the first target that is left out."""
     details: dict[str, Any] = {"field": "select"}
-    if warnings:
+    if warnings := selection_warning.find(tx, team_id, request.select, request.exclude):
         details["warnings"] = list(warnings)
     actions = [Action.LIST_GUESTS()]
     cause = f"See {actions[0].quoted}."
@@ -207,7 +209,8 @@ def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Se
     reason = " ".join([*warnings, cause])
     is_closed = details.get("left_out", {}).get("why") == "window"
     if request.policy.cves and not is_closed:
-        message = f"select: {cve.nobody(request.policy)} {reason if skipped else ''}".strip()
+        advice = cve.nobody(tx, team_id, request.policy, Advice.restored(reason if skipped else "", actions), now)
+        message, actions = f"select: {advice}", advice.actions
     elif hindered or is_closed:
         message = " ".join(["No target can be patched.", cause, *warnings])
     else:

@@ -146,6 +146,8 @@ def show_cve(
     if rows:
         print()
         show(rows, {"target": "where"} | FINDING, as_json=False)
+    if found.advice:
+        print(f"\n{printable(found.advice)}")
     if not found.listed:
         warn(f"No feed lists {found.cve}. It may be too new, or the id may be wrong.")
 

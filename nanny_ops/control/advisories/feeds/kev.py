@@ -9,11 +9,14 @@ from nanny_ops.control.advisories.feeds.feed import MB, Document, Feed
 class _Vulnerability(msgspec.Struct):
     name: str = msgspec.field(name="cveID")
     summary: str = msgspec.field(name="shortDescription", default="")
+    vendor: str = msgspec.field(name="vendorProject", default="")
+    product: str = ""
 
 
 def _read(document: Document, content: Content) -> None:
     for vuln in document.items("vulnerabilities.item", _Vulnerability):
-        content.describe(vuln.name.strip().upper(), summary=vuln.summary).exploited = True
+        package = "linux" if (vuln.vendor.strip(), vuln.product.strip()) == ("Linux", "Kernel") else ""
+        content.describe(vuln.name.strip().upper(), package=package, summary=vuln.summary).exploited = True
 
 
 URL = "https://www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json"

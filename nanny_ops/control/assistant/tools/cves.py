@@ -63,6 +63,8 @@ def _named(view: FleetView, args: CveCheck, targets: Sequence[Target], names: Se
         about = f"{cve.cve} is {rating}."
         if cve.targets.keys() & {"fix_available", "not_running"}:
             about += f" 'nanny-ops patch --all --cve {cve.cve}' closes it on guests."
+        if cve.advice:
+            about += f" In the kernel of a node and its containers, only a maintenance closes it. {cve.advice}"
         if fixed := [
             f"{one.name} (until {one.fixed_at[:10]})" for one in findings if one.fixed_at and one.target_id in keys
         ]:

@@ -122,3 +122,13 @@ cve_acceptances = Table(
     Column("removed_at", Instant),
     Index("ix_cve_acceptances_team_id", "team_id"),
 )
+
+#: Proxmox's kernels of all nodes that have the same ones, in any team, with the fixes that their changelogs name;
+#: ``upkeep`` names a set in its body. The id is the SHA-256 of the content, and ``body`` the compressed JSON.
+kernel_sets = Table(
+    "kernel_sets",
+    metadata,
+    Column("id", Id, primary_key=True),
+    Column("reported_at", Instant, nullable=False),
+    Column("body", LargeBinary, nullable=False),
+)

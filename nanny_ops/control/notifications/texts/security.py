@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from datetime import tzinfo
 from typing import Any
 
+from nanny_ops.control.advisories import changelog, node_kernel
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.notifications.rule import Record
@@ -42,9 +43,11 @@ def of_updates(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Tex
     )
 
 
-def of_cves(detail: Mapping[str, Any]) -> Text:
+def of_cves(tx: Tx, team_id: str, record: Record) -> Text:
     """Return the text of ``cve.exposed``."""
-    cves, total = detail["cves"], detail["count"]
+    cves, total = record["detail"]["cves"], record["detail"]["count"]
+    in_kernel = [one["cve"] for one in cves if changelog.PACKAGE in one["packages"]]
+    steps = list(map(str, node_kernel.maintenance(tx, [team_id], in_kernel, parse_stamp(record["at"]))))
     lines = [
         f"{one['cve']} in {', '.join(one['packages'])} is {'exploited' if one['exploited'] else one['severity']}, "
         f"and open on {counted(one['targets'], 'host or guest', 'hosts and guests')}"
@@ -53,9 +56,11 @@ def of_cves(detail: Mapping[str, Any]) -> Text:
     first = cves[0]["cve"]
     if total == 1:
         advice = f"To see the affected systems and the fix, run: nanny-ops cve show {first}"
-        return Text(lines[0], [advice], f"/console/cves/{first}")
+        return Text(lines[0], [*steps, advice], f"/console/cves/{first}")
     lines += [f"and {total - len(lines):,} more"] if total > len(lines) else []
-    return Text(f"{counted(total, 'new exploited or critical CVE')}, such as {first}", lines, "/console/cves")
+    return Text(
+        f"{counted(total, 'new exploited or critical CVE')}, such as {first}", [*lines, *steps], "/console/cves"
+    )
 
 
 def _held_fixes(tx: Tx, team_id: str, detail: Mapping[str, Any]) -> list[str]:

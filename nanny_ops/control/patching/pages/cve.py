@@ -21,17 +21,17 @@ Text = Annotated[str, Form(max_length=64)]
 @directory.page("Fix a CVE", "cves#fix-a-cve", role="operator")
 async def show_cve_fix(visit: AsVisit, cve_id: str) -> Response:
     """Say for each team of the person what a rollout would do, or why there can be none."""
-    cve, plans, obstacles = normalize(cve_id), [], []
+    cve, plans, obstacles = normalize(cve_id), [], {}
     for team_id in visit.person.teams_as("operator") or [visit.person.team_for("operator", "patch")]:
         try:
             plan = await _plan(visit, cve, team_id)
         except ValidationFailed as error:
-            obstacles.append(error.problem)
+            obstacles[error.problem] = Advice.of_error(error, error.problem)
             continue
         described = plan_words.describe(plan)
         warned = [f"{plan_words.join(names)}: {text}" for text, names in plan.warnings(brief=True).items()]
         plans.append((team_id, plan, described, plan_words.unsaid(warned, described)))
-    return visit.render("cve_fix.html", cve_id=cve, plans=plans, obstacles=dict.fromkeys(obstacles))
+    return visit.render("cve_fix.html", cve_id=cve, plans=plans, obstacles=obstacles.values())
 
 
 @router.post("")

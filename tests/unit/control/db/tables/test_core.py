@@ -20,7 +20,7 @@ def test_everything_but_people_and_tokens_belongs_to_a_team() -> None:
         "second_factors",
         "window_calendars",
     }  # by what they are of
-    public = {"advisory_feeds", "advisory_pages", "support_ends", "package_sets"}  # the same for every team
+    public = {"advisory_feeds", "advisory_pages", "support_ends", "package_sets", "kernel_sets"}  # for every team
     of_all = {"teams", "users", "revoked_tokens", "audit_head", "identities", "runtime_settings"}
     of_all |= {"control_planes", "shared_keys", "installed_versions"}
     assert without == of_all | of_keys | public
