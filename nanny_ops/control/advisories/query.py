@@ -19,6 +19,7 @@ from nanny_ops.control.advisories.store import acceptance_store, exposure_store,
 from nanny_ops.control.advisories.store.exposure_store import COUNTED, Exposure, MatchedTarget, Total, TotalFilter
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.cve import (
     FIXED,
     AdvisoryFeed,
@@ -64,7 +65,7 @@ def coverage(tx: Tx, person: Person, now: datetime, except_targets: Collection[s
     sentences: dict[Coverage, str] = {
         "unknown": "The state of {} is unknown.",
         "not_covered": "No current feed describes the release of {}.",
-        "partial": "No feed describes some packages of {}; 'nanny-ops cve targets' says why.",
+        "partial": f"No feed describes some packages of {{}}; for the reason, see {Action.LIST_CVE_TARGETS().quoted}.",
     }
     for name, sentence in sentences.items():
         if name in counts:
