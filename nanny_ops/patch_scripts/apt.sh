@@ -70,6 +70,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_pins.sh"
 . "${0%/*}/apt_stop.sh"
 . "${0%/*}/apt_inventory.sh"
+. "${0%/*}/apt_kernel_changelog.sh"
 . "${0%/*}/apt_report.sh"
 . "${0%/*}/apt_rehearsal.sh"
 
@@ -227,6 +228,7 @@ if [ -s "$work/plan" ]; then
     report_overwritten "$work/plan"
 fi
 [ -s "$work/plan" ] || no_changes
+fetch_kernel_changelogs
 close_cache
 [ ! -s "$work/plan" ] || give_way "$work/plan"
 check_room "$work/plan"

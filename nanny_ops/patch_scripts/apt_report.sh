@@ -156,6 +156,7 @@ report_state() { # true if services may be restarted
     $dry_run || report_old_kernels
     report_pins
     report_saved
+    report_kernel_changelogs
     report_inventory apt "$native"
 }
 

@@ -53,7 +53,7 @@ SHARDS = (
         files=(
             *_tests("e2e", "patch_managers", "patch_apk"),
             *_tests("machines", "package_old_debian"),
-            *_tests("integration", "apt_kernels"),
+            *_tests("integration", "apt_kernels", "apt_kernel_changelog"),
         ),
         commands=("sanity",),
     ),

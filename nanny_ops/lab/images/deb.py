@@ -17,11 +17,11 @@ BUILT_AT = "1767225600"
 
 @dataclass(frozen=True)
 class Deb:
-    """One package in one version; ``files`` and ``scripts`` (postinst, prerm ...) map names to texts."""
+    """One package in one version; ``files`` and ``scripts`` (postinst, prerm ...) map names to contents."""
 
     name: str
     version: str
-    files: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str | bytes] = field(default_factory=dict)
     conffiles: tuple[str, ...] = ()
     depends: str = ""
     conflicts: str = ""
@@ -74,7 +74,7 @@ def _lay_out(deb: Deb, tree: Path) -> None:
     for name, text in deb.scripts.items():
         (control / name).write_text(text)
         (control / name).chmod(0o755)
-    for name, text in deb.files.items():
+    for name, content in deb.files.items():
         path = tree / name.lstrip("/")
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
+        path.write_bytes(content.encode() if isinstance(content, str) else content)

@@ -19,6 +19,9 @@ kind               further keys
 ``untested``       name of a package that is installed though no canary got its version
 ``installed``      rows: some of the installed packages, see :mod:`nanny_ops.protocol.installed`
 ``inventory``      digest, count, manager, architecture, kernel, kernel_build, in_container, processes_read
+``changelog_text`` text: a piece of a kernel's changelog, compressed with gzip and encoded in base64
+``changelog``      package, version, release, is_running, is_installed, boots_next and unread of the kernel that those
+                   pieces belong to; it comes before ``inventory``
 ``profile``        stage: before or after; rows: some of the target's profile, see ``patch_scripts/profile.sh``
 ``kernel``         running, newest
 ``warning``        text of a problem that did not stop the run; it is added to the report's notes. With code,
@@ -42,15 +45,18 @@ kind               further keys
 Unknown kinds and invalid lines are ignored, since the script may be newer than this agent or written by others.
 """
 
+import base64
 import json
 import re
+import zlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from nanny_ops.diagnosis.profile import MAX_ROWS
+from nanny_ops.machine.packages import kernel_changelog
 from nanny_ops.protocol.downgrade import ReplacedPackage
-from nanny_ops.protocol.installed import MAX_PACKAGES, MAX_ROW, InstalledReport
+from nanny_ops.protocol.installed import MAX_KERNELS, MAX_PACKAGES, MAX_ROW, InstalledReport, KernelChangelog
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import (
     MAX_LEFT,
@@ -79,10 +85,12 @@ Record = dict[str, Any]
 _FOR_THE_JOB = (
     "ended", "ended_by_restarts", "rows", "profiles", "has_docker", "has_run_repairs", "failed",
     "leaves_half_installed", "has_no_network", "may_have_changed", "has_updaters",
-    "saved", "saved_files", "refusal", "offered",
+    "saved", "saved_files", "refusal", "offered", "changelog_parts", "kernels",
 )  # fmt: skip
 #: Maximum number of failed packages, and of lines for each.
 MAX_FAILED, MAX_LINES = 5, 40
+#: Maximum size of a changelog in bytes, after decompression.
+MAX_CHANGELOG = 1024 * 1024
 _NAME_OR_VERSION = re.compile(r"([A-Za-z0-9][A-Za-z0-9._+:~^-]*)?")
 
 
@@ -125,6 +133,9 @@ class Notes:
     installed: InstalledReport | None = None
     #: Installed packages so far; the note ``inventory`` comes after them.
     rows: list[str] = field(default_factory=list)
+    #: The pieces of the next changelog, and the kernels so far; the note ``inventory`` comes after them too.
+    changelog_parts: list[str] = field(default_factory=list)
+    kernels: list[KernelChangelog] = field(default_factory=list)
     #: The rows of the target's profile, by stage.
     profiles: dict[str, list[str]] = field(default_factory=dict)
     kernel_running: str = ""
@@ -301,7 +312,44 @@ def _inventory(notes: Notes, record: Record) -> None:
         in_container=record.get("in_container") is True,
         processes_read=record.get("processes_read") is True,
         rows=notes.rows,
+        kernels=notes.kernels,
     )
+
+
+def _changelog_text(notes: Notes, record: Record) -> None:
+    notes.changelog_parts.append(_text(record, "text", MAX_NOTE))
+
+
+def _changelog(notes: Notes, record: Record) -> None:
+    packed, notes.changelog_parts = "".join(notes.changelog_parts), []
+    if len(notes.kernels) >= MAX_KERNELS:
+        return
+    unread, fixes = _text(record, "unread", NAME), []
+    try:
+        fixes = [] if unread else kernel_changelog.fixes(_unpacked(packed))
+    except (ValueError, zlib.error):
+        unread = "the changelog is damaged or too large"
+    notes.kernels.append(
+        KernelChangelog(
+            package=_text(record, "package", NAME),
+            version=_text(record, "version", WORD),
+            release=_text(record, "release", NAME),
+            is_running=record.get("is_running") is True,
+            is_installed=record.get("is_installed") is True,
+            boots_next=record.get("boots_next") is True,
+            fixes=fixes,
+            unread=unread,
+        )
+    )
+
+
+def _unpacked(packed: str) -> str:
+    """Return a changelog. Raises ValueError or zlib.error unless it is whole: a missing piece may revert a fix."""
+    unpacker = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS)
+    text = unpacker.decompress(base64.b64decode(packed), MAX_CHANGELOG)
+    if not unpacker.eof:
+        raise ValueError("The changelog is cut off.")
+    return text.decode(errors="replace")
 
 
 def _warning(notes: Notes, record: Record) -> None:
@@ -419,6 +467,8 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "untested": _appender("untested", "name", NAME),
     "installed": _installed,
     "inventory": _inventory,
+    "changelog_text": _changelog_text,
+    "changelog": _changelog,
     "profile": _profile,
     "kernel": _kernel,
     "system": _system,
