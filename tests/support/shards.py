@@ -65,7 +65,7 @@ SHARDS = (
             *_tests("integration/control", "console_browser", "cve_browser", "first_night_browser", "join_browser"),
             *_tests("integration/control", "sub_path_browser", "maintenance_console", "notification_console"),
             *_tests("integration/control", "rollout_console", "schedule_pages", "downgrade_browser"),
-            *_tests("integration/control", "forms_browser", "present_browser"),
+            *_tests("integration/control", "forms_browser", "present_browser", "cve_report_browser"),
         ),
     ),
     Shard(

@@ -174,8 +174,12 @@ def scheduled(exposed: CveSite, monkeypatch: pytest.MonkeyPatch) -> CveSite:
         ("epss", feeds.epss({A: 0.1})),
     ):
         exposed.load(name, content)
-    for name, installed in (("pve1", package("vim", "9.0-1")), ("g100", NEW), ("g101", OLD)):
-        exposed.check(name, installed)
+    for name, installed in (
+        ("pve1", package("linux-image-6.1.0-1-amd64", "6.1.4-1", "linux")),
+        ("g100", NEW),
+        ("g101", OLD),
+    ):
+        exposed.check(name, installed, kernel="6.1.0-1-amd64")
     known = exposed.database.read_now(lambda tx: exposure_store.targets(tx, [TEAM]))
     places = {(row.scope, row.target) for row in known.values()}
     monkeypatch.setattr(schedule_cover, "with_cron", lambda *_: schedule_cover.Cover(places, {}))
