@@ -128,12 +128,13 @@ class AttendedGuest:
         """The fields that name the guest in an order."""
         return {"agent_id": self.guest.entry.node, "vmid": str(self.guest.entry.vmid)}
 
-    async def finish(self) -> None:
-        """Wait until all tasks have ended and the CVEs are matched; no update check is started."""
+    async def finish(self, *, matches: bool = True) -> None:
+        """Wait until all tasks have ended, and let the resting matcher run; no update check is started."""
         await asyncio.sleep(20)
         while self.night.plane.has_work():
             await asyncio.sleep(20)
-        await self._control.matcher.run()
+        if matches:
+            await self._control.matcher.run()
         await self.sign_in()
 
     async def settle(self) -> bool:

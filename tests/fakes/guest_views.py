@@ -84,6 +84,8 @@ async def of_packages(site: AttendedGuest) -> list[Claim]:
     page, updates, overview = [await site.page(path) for path in (f"/guests/{site.id}", "/updates", "")]
     table = re.findall(r"(\S+) (\d\S+-\d+) (\d\S+-\d+) (?:security|other)( held)?", page)
     listed = await holds(site)
+    (status,) = [row for row in await site.items("upkeep") if row["name"] == NAME]
+    badges = re.findall(r"(\d+) (?:security, )?held", await site.page("/guests"))
     in_story = re.findall(r"(\S+) \d\S+-\d+", "".join(re.findall(r" Held (.*?)until ", page)))
     return [
         Claim(
@@ -102,6 +104,8 @@ async def of_packages(site: AttendedGuest) -> list[Claim]:
         Claim("Updates page", set(re.findall(r"(\S+) (?:security|other) (?:held on 1 )?1 ", updates)), set(pending)),
         Claim("Updates page, holds", set(re.findall(r"(\S+) (?:security|other) held on 1", updates)), held),
         Claim("overview, holds", int("".join(re.findall(r"Held updates (\d+)", overview)) or 0), len(held)),
+        Claim("patch status, skipped", status["left"], len(held)),
+        Claim("Guests page, holds", sum(map(int, badges)), len(held)),
         Claim("held versions", {one["package"] for one in listed if one["version"]} - held, set()),
         Claim(
             "assistant, holds",
@@ -116,7 +120,13 @@ async def of_cve(site: AttendedGuest) -> list[Claim]:
     (finding,) = [row for row in await site.items(f"cves/{CVE}/targets") if row["name"] == NAME]
     is_fixed = float(site.guest.packages[LIBRARY]) >= float(NEW)
     truth = "fixed" if is_fixed else "held" if LIBRARY in await held_updates(site) else "fix_available"
-    return [Claim("CVE", {"not_affected": "fixed"}.get(finding["state"], finding["state"]), truth)]
+    (target,) = [row for row in await site.items("cve-targets") if row["name"] == NAME]
+    is_known, says_none = target["coverage"] != UNKNOWN, "No open CVEs" in await site.page(f"/guests/{site.id}")
+    return [
+        Claim("CVE", {"not_affected": "fixed"}.get(finding["state"], finding["state"]), truth),
+        Claim("CVE targets", target["open"] if is_known else UNKNOWN, int(not is_fixed)),
+        Claim("guest page, CVEs", says_none if is_known or says_none else UNKNOWN, is_fixed),
+    ]
 
 
 async def _gauges(site: AttendedGuest) -> dict[str, Any]:

@@ -17,7 +17,8 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, selection_store
-from nanny_ops.control.patching.failure import skips, story
+from nanny_ops.control.guest_state.held import OnHold
+from nanny_ops.control.patching.failure import outside_rollbacks, skips, story
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import review_store
@@ -48,9 +49,14 @@ class TargetDetail:
     today: TargetStory
 
     @property
-    def others_on_hold(self) -> int:
-        """Return the number of its held packages that are known to be no security fixes."""
-        return sum(row.security is False and self.is_held(row.name) for row in self.packages)
+    def on_hold(self) -> OnHold:
+        """Return the numbers of its held updates."""
+        return OnHold.of(row.security for row in self.packages if self.is_held(row.name))
+
+    @property
+    def rollbacks(self) -> list[outside_rollbacks.OutsideRollback]:
+        """Return the rollbacks and restores in Proxmox VE that have undone a patch, newest first."""
+        return outside_rollbacks.of(self.upkeep.kept)[::-1]
 
     def is_held(self, package: str) -> bool:
         """Return whether one of the holds matches a package, an application or an image."""

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any, NamedTuple, Protocol
 
 from nanny_ops.control.accounts.store import team_store
-from nanny_ops.control.advisories import history, matching, target, totals
+from nanny_ops.control.advisories import changelog, history, matching, target, totals
 from nanny_ops.control.advisories.feeds import epss
 from nanny_ops.control.advisories.history import Observation
 from nanny_ops.control.advisories.matching import Finding, Match
@@ -120,6 +120,8 @@ class Matcher:
             row.coverage, row.why = target.coverage_of(tx, installed, now)
             if installed:
                 row.release, row.checked_at = matching.release_of(installed), installed.seen_at
+            elif found.kept and found.kept.is_set_back:
+                row.why = found.kept.trouble
             row.basis = _digest(row, found.tags, found.kept and found.kept.body, shared[row.team_id])
             if before is None or before.basis != row.basis:
                 row.open, row.exploited = (before.open, before.exploited) if before else (0, 0)
@@ -147,7 +149,7 @@ class Matcher:
             place = (row.team_id, row.scope, row.name)
             running = (installed.set_id, installed.kernel, installed.kernel_build, installed.stale, needs_restart)
             found = tx.found(("digest", id(findings)), partial(_digest, findings))
-            row.outcome = _digest(place, running, installed.booted_at, found)
+            row.outcome = _digest(place, running, installed.kernels_id, installed.booted_at, found)
             seen.append((one, Observation(installed, match, findings, needs_restart)))
         return seen
 
@@ -181,7 +183,7 @@ def _marked(match: Match, offered: frozenset[str], held: Mapping[str, str]) -> d
             findings[key] = one._replace(state="held", note=f"{name} is held: {held[name]}")
         elif one.state == "needs_subscription" and is_offered:
             findings[key] = one._replace(note=f"{one.note} An update is pending, and may contain the fix.")
-        elif one.state == "fix_available" and not is_offered:
+        elif one.state == "fix_available" and not is_offered and one.package != changelog.PACKAGE:
             findings[key] = one._replace(note="The target's repositories offered no update at the last update check.")
     return findings
 

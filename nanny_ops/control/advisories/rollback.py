@@ -5,6 +5,8 @@ from datetime import datetime
 
 from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.installed import UNREAD
+from nanny_ops.control.fleet.store import match_store
 
 
 def reopen(tx: Tx, scope: str, target: str, since: datetime, now: datetime) -> None:
@@ -31,4 +33,4 @@ def reopen(tx: Tx, scope: str, target: str, since: datetime, now: datetime) -> N
         if row.closed_as in {"fixed", "removed"}
     ]
     exposure_store.save(tx, again)
-    exposure_store.make_due(tx, scope, target)
+    match_store.make_unknown(tx, scope, target, UNREAD, now)

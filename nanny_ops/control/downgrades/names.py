@@ -1,7 +1,7 @@
 """The updates that the names in a request stand for."""
 
 import difflib
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -13,7 +13,7 @@ from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching.failure import recent_updates
+from nanny_ops.control.patching.failure import recent_updates, undone_patch
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.support.name_list import join_names
@@ -62,6 +62,9 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
         if version and present and version not in present:
             warnings += _of_other_version(tx, machine, name, version, present)
             continue
+        if not is_recent and (lost := _lost_version(tx, machine, name, present)):
+            message = f"The update to {name} {lost} is no longer installed on {machine.name}: it was rolled back."
+            raise Conflict(f"{message} There is nothing to downgrade.", package=name, refusal="unknown")
         meant = name if is_recent or present else _other_than_package(machine, name)
         refusal = machine.refusal(meant, machine.updates, now, allow_vendor=request.allow_vendor, manager=manager)
         if refusal and refusal.code == "unknown" and (name == KERNEL or not present):
@@ -70,6 +73,12 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
             raise Conflict(refusal.text, package=name, refusal=refusal.code)
         names.append(name)
     return Named(downgrade.named(machine.updates, names), warnings)
+
+
+def _lost_version(tx: Tx, machine: Machine, name: str, present: Collection[str]) -> str:
+    """Return the version of a package that an undone patch had installed, unless the target has it again."""
+    lost = {version for one, version in undone_patch.lost_versions(tx, machine.status) if bare_name(one) == name}
+    return max(lost, default="") if lost.isdisjoint(present) else ""
 
 
 def _full_name(machine: Machine, name: str) -> str:

@@ -9,7 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store import match_store, patch_status_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.guests import recognition, signs
 from nanny_ops.control.guests.identity import Identity
@@ -30,10 +30,10 @@ def recognise(tx: Tx, source: Source, reported: Reported, now: datetime) -> tupl
     for sighting in sightings:
         guest, target = found.guests[sighting.vmid], f"{sighting.kind}:{sighting.vmid}"
         if guest.has_arrived and guest.before is not None:
-            fleet_installed.make_obsolete(tx, source.scope, target, now)
+            _make_obsolete(tx, source.scope, target, now, now)
         elif guest.decision.identity is Identity.SET_BACK:
             went_back_at = from_seconds(min(sighting.tasks.last_at, int(now.timestamp())))
-            fleet_installed.make_obsolete(tx, source.scope, target, went_back_at)
+            _make_obsolete(tx, source.scope, target, went_back_at, now)
         elif guest.decision.identity is Identity.COPY:
             for original in record_store.with_ids(tx, source.team_id, guest.decision.others):
                 status = patch_status_store.find(tx, original.scope, original.target)
@@ -47,6 +47,14 @@ def with_identity(row: Guest, guest: Recognised) -> Guest:
     """Return the new row of a guest with what its recognition has found."""
     went_back = guest.decision.identity in {Identity.SET_BACK, Identity.COPY}
     return replace(row, signs=asdict(guest.signs), set_back_at=row.updated_at if went_back else row.set_back_at)
+
+
+def _make_obsolete(tx: Tx, scope: str, target: str, changed_at: datetime, now: datetime) -> None:
+    """Make the last reading of a guest obsolete, and with it the CVEs; the matcher may rest for minutes."""
+    fleet_installed.make_obsolete(tx, scope, target, changed_at)
+    kept = patch_status_store.find(tx, scope, target)
+    if kept is not None and (kept.body.get(fleet_installed.KEY) or {}).get(fleet_installed.OBSOLETE):
+        match_store.make_unknown(tx, scope, target, fleet_installed.UNREAD, now)
 
 
 def _sighting(report: LxcReport | QemuReport, body: Mapping[str, Any]) -> Sighting:

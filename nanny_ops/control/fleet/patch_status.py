@@ -436,6 +436,7 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         looked_at=stamp_optional(kept.looked_at),
         age_seconds=None if kept.looked_at is None else age_seconds(kept.looked_at, known.instant),
         operation_id=kept.operation_id,
+        undone_patches=kept.body.get(patch_status_store.UNDONE_PATCHES, []),
     )
 
 

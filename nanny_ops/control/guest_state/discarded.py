@@ -10,6 +10,8 @@ from nanny_ops.control.guest_state.attempt import Attempt, Mark
 from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.patching import rollback, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import outside_rollbacks
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.result_record import ResultRecord
 
 #: Long enough for an admin who opens the overview once a week.
@@ -21,7 +23,7 @@ class Loss(NamedTuple):
 
     attempt: Attempt
     record: ResultRecord
-    #: Whether an admin has ordered the rollback; the attempt then stands for that order.
+    #: Whether an admin has made the rollback; the attempt then stands for its order, or for the patch that it undid.
     is_requested: bool = False
 
 
@@ -41,4 +43,9 @@ def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
         if machine := history.machines.at(status_update.place(tx, order), order.created_at):
             requested = Attempt(machine, order.created_at, Mark.ROLLED_BACK, order.id)
             found[machine.id].append(Loss(requested, rollback.discarded(tx, order), is_requested=True))
+    for place, some in outside_rollbacks.of_teams(tx, history.teams).items():
+        for outside in some:
+            if outside.at >= since and (machine := history.machines.at(place, outside.since)):
+                undone = Attempt(machine, outside.at, Mark.ROLLED_BACK, outside.patch_id)
+                found[machine.id].append(Loss(undone, result_record.of(data_loss=outside.data_loss), is_requested=True))
     return {key: sorted(losses, key=lambda loss: loss.attempt.at) for key, losses in found.items()}

@@ -1,8 +1,10 @@
 """The updates that are held back now, after a failure or by the admin's choice."""
 
-from collections import defaultdict
-from collections.abc import Collection, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple, Self
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.guest_search import Entry
@@ -11,6 +13,7 @@ from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.failure import held_suspects, held_versions, skips
 from nanny_ops.control.patching.store import package_store, patch_store
+from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
 from nanny_ops.protocol.patch_report import restored
 
@@ -32,7 +35,7 @@ class HeldUpdates:
 def find(
     tx: Tx, machines: Machines, holds: ChosenHolds, states: Mapping[str, State], unpatched: Collection[str]
 ) -> HeldUpdates:
-    """Return them; the updates of the guests that are ``unpatched`` by choice are not listed."""
+    """Return them; of the guests that are ``unpatched`` by choice, only the updates that a hold names."""
     teams = {machine.team_id for machine in machines.by_id.values()}
     updates = defaultdict[str, set[str]](set)
     names = defaultdict[str, set[str]](set, {key: set(state.fixes) for key, state in states.items() if state.fixes})
@@ -49,8 +52,9 @@ def find(
     for key, chosen in holds.by_id.items():
         fixes[key].update(chosen.security)
         unheld[key].difference_update(chosen.security, chosen.overdue)
-        if key in machines.by_id and key not in unpatched:
-            own = [name for name in (*chosen.security, *chosen.overdue, *chosen.others) if (key, name) not in listed]
+        if key in machines.by_id:
+            some = sorted(chosen.named) if key in unpatched else (*chosen.security, *chosen.overdue, *chosen.others)
+            own = [name for name in some if (key, name) not in listed]
             for name in own:
                 updates[name].add(key)
             for name in chosen.pinned.intersection(own):
@@ -72,15 +76,33 @@ def find(
     )
 
 
-def count_others(tx: Tx, entries: Collection[Entry], holds: ChosenHolds) -> dict[str, int]:
-    """Return the number of held packages that are known to be no security fixes, by the ids of a few guests."""
+class OnHold(NamedTuple):
+    """The numbers of a target's held updates that are security fixes, and that are known to be none."""
+
+    security: int
+    others: int
+
+    @classmethod
+    def of(cls, ratings: Iterable[bool | None]) -> Self:
+        """Count updates by whether they are security fixes."""
+        counts = Counter(ratings)
+        return cls(counts[True], counts[False])
+
+
+def count(tx: Tx, entries: Collection[Entry], settings: Settings, now: datetime) -> dict[str, OnHold]:
+    """Return the numbers of held updates, by the ids of a few guests."""
+    guests = [entry.guest for entry in entries]
+    holds = ChosenHolds(tx, {guest.team_id for guest in guests}, settings, now, only=guests)
     counts = {}
     for team_id in {entry.guest.team_id for entry in entries}:
         team = skips.Team(tx, team_id)
         places = {entry.guest.id: entry.place for entry in entries if entry.guest.team_id == team_id}
-        names = {key: {*holds.of(key).others, *dict(team.of(place).pending)} for key, place in places.items()}
+        names = {
+            key: {*holds.of(key).others, *holds.of(key).named, *dict(team.of(place).pending)}
+            for key, place in places.items()
+        }
         wanted = {name for some in names.values() for name in some}
         pending = package_store.pending_named(tx, team_id, wanted, {target for _, target in places.values()})
         for key, place in places.items():
-            counts[key] = sum(row.security is False and row.name in names[key] for row in pending.get(place, ()))
+            counts[key] = OnHold.of(row.security for row in pending.get(place, ()) if row.name in names[key])
     return counts

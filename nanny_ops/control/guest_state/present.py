@@ -31,7 +31,8 @@ from nanny_ops.protocol import data_loss, record_text, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.result_record import FieldName, ResultRecord
+from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
 
@@ -39,6 +40,7 @@ from nanny_ops.protocol.verdict import DOWN
 Tone = Literal["bad", "warn", "ok"]
 _EARLIER_LOSS = "rolled back after an earlier patch"
 _REQUESTED = "rolled back by an admin"
+_AUTOMATIC = "earlier rollback, after a failed patch"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,7 +87,9 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
             continue
         if (told.entry.needs_attention or told.entry.end) and not _is_settled(tx, told):
             found[told.attempt.machine.id] = _of_entry(told)
+    undone_at = {}
     for undone in undone_fixes.find(tx, person.teams, history.machines, holds):
+        undone_at[undone.machine.id] = undone.at
         other = found.get(undone.machine.id)
         last = history.last.get(undone.machine.id)
         # The entry of a flawless patch tells only of this rollback, and would stay seen after the next one.
@@ -100,7 +104,7 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         elif today.needs_attention:
             found[key] = _of_story(machine, today, today.story, found.get(key))
     found |= {
-        key: _with_losses(found.get(key), losses, stories.get(key, story.SOUND))
+        key: _with_losses(found.get(key), losses, stories.get(key, story.SOUND), undone_at.get(key, EPOCH))
         for key, losses in discarded.find(tx, history, now).items()
     }
     excluded = left_alone.excluded(tx, person.teams, now)
@@ -153,8 +157,11 @@ def _event(attempt: Attempt) -> str:
     return f"{attempt.order_id or attempt.parent_id} {attempt.mark}"
 
 
-def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetStory) -> State:
-    """Return the item of a machine with the data that recent rollbacks discarded, also after further patches."""
+def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetStory, undone_at: datetime) -> State:
+    """Return the item of a machine with the data that recent rollbacks discarded, also after further patches.
+
+    ``undone_at`` is when an admin has last undone a security update.
+    """
     last, _, is_requested = losses[-1]
     # What an earlier patch has installed, and the result of its health check, are history after an admin's rollback.
     if state is None or (is_requested and state.tone == "ok" and state.at < last.at):
@@ -169,11 +176,25 @@ def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetStory
             at=last.at,
             causes=frozenset(),
         )
-    earlier = [loss.record for loss in losses if _event(loss.attempt) not in state.causes]
+    acted_at = max([undone_at, *(loss.attempt.at for loss in losses if loss.is_requested)])
+    earlier = [
+        loss.record if loss.is_requested or loss.attempt.at >= acted_at else _as_earlier(loss.record, state.record)
+        for loss in losses
+        if _event(loss.attempt) not in state.causes
+    ]
     record = result_record.merged(*earlier, state.record)
     if earlier and not state.record.values("action"):
         record = data_loss.with_action(record)
     return replace(state, record=record, causes=state.causes | {_event(loss.attempt) for loss in losses})
+
+
+def _as_earlier(loss: ResultRecord, told: ResultRecord) -> ResultRecord:
+    """Return the loss after a failed patch so that nobody takes it for that of an admin's later rollback."""
+
+    def marked(name: FieldName) -> list[str]:
+        return [f"{value} ({_AUTOMATIC})" for value in loss.values(name) if value not in told.values(name)]
+
+    return loss.replacing(data_loss=marked("data_loss"), kept_state=marked("kept_state"))
 
 
 def _of_undone(undone: UndoneFixes) -> State:

@@ -31,23 +31,25 @@ def waiting_in(tx: Tx, order_id: str, holds: Collection[str]) -> set[str]:
 
 
 def _is_chosen(name: str, why: str, holds: Collection[str]) -> bool:
-    if why in {"exception", ""}:  # a hold may have begun or ended since the last check, or be that of a suspect
-        return first_match(name, holds) is not None
-    return why in CHOSEN
+    # A hold may have begun or ended since the last check, or be that of a suspect.
+    return (why in CHOSEN and why != "exception") or first_match(name, holds) is not None
 
 
 def _candidates(
     tx: Tx, team_id: str, guest_ids: Collection[str] | None, excluded: set[str], now: datetime
 ) -> list[PackageOnTarget]:
-    """Return the pending packages that may be held by choice; of an excluded guest these are its security fixes."""
-    rows = _packages(tx, team_id, PackageFilter(pending=True, left_because=(*CHOSEN, KEPT_BACK)), guest_ids)
+    """Return the pending packages that may be held by choice; of an excluded guest also all security fixes."""
+    reasons, named = (*CHOSEN, KEPT_BACK), []
+    rows = _packages(tx, team_id, PackageFilter(pending=True, left_because=reasons), guest_ids)
     if patterns := {one.package for one in hold_store.active(tx, team_id, now)}:
         names = matching(package_store.names(tx, team_id), patterns)
-        rows += _packages(tx, team_id, PackageFilter(pending=True, left_because=("",), names=names), guest_ids)
+        named = _packages(tx, team_id, PackageFilter(pending=True, names=names), guest_ids)
+        rows += [row for row in named if row.left_because not in reasons]
     if excluded:
         fixes = _packages(tx, team_id, PackageFilter(pending=True, security=True), excluded)
         rows = [row for row in rows if row.guest_id not in excluded]
         rows += [row._replace(left_because="excluded") for row in fixes]
+        rows += [row._replace(left_because="") for row in named if row.guest_id in excluded and not row.security]
     return rows
 
 
@@ -69,6 +71,8 @@ class Held:
     overdue: list[str] = field(default_factory=list)
     #: Those of all three lists that wait for a pin or hold in the package manager. A hook may have set that.
     pinned: set[str] = field(default_factory=set)
+    #: Those of all three lists that a hold of nanny-ops names.
+    named: set[str] = field(default_factory=set)
 
     def without(self, verdict: TargetVerdict) -> TargetVerdict:
         """Return a verdict without its warning of security updates, if that is only about these."""
@@ -140,6 +144,7 @@ class ChosenHolds:
                 self.by_id[key] = held
             if row.left_because in BY_PACKAGE_MANAGER or (row.agent_id, row.target) not in with_own_holds:
                 held.pinned.add(row.name)
+            held.named.update(matching([row.name], active[row.agent_id, row.target]))
             if not row.security:
                 held.others.append(row.name)
             elif row.guest_id in alone:

@@ -142,7 +142,7 @@ def _after_upgrade(
 
 
 def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now: datetime) -> PatchReport | None:
-    """Store the packages that an order has found on its target, and return its report without their list.
+    """Store the packages that an order has found on its target, and return its report without their lists.
 
     After a rollback the target has its earlier packages again. They are unknown after a change that reports none.
     """
@@ -158,7 +158,7 @@ def remember_installed(tx: Tx, order: StoredOrder, metadata: ResultMetadata, now
         patch_status_store.put(tx, replace(before, body={**before.body, fleet_installed.KEY: found}))
     if report is None or report.installed is None:
         return report
-    return replace(report, installed=replace(report.installed, rows=[]))
+    return replace(report, installed=replace(report.installed, rows=[], kernels=[]))
 
 
 def inventory_of(tx: Tx, order: StoredOrder, report: PatchReport | None) -> Sequence[InstalledPackage]:
@@ -232,7 +232,7 @@ def _report_fields(report: PatchReport | None) -> dict[str, Any]:
         fields = dict(STARTED_ANEW)
     elif report.reboot_required is None and not report.services:  # it has not looked
         del fields["services"]
-    fields["left"] = len(report.left)
+    fields["left"] = sum(item.why not in package_store.UNCOUNTED for item in report.left)
     if report.watch is not None and (report.watch.asked or report.watch.only_running):
         fields["asked"], fields["only_running"] = report.watch.asked[:MAX_ITEMS], report.watch.only_running[:MAX_ITEMS]
     if report.dns_addresses is not None:

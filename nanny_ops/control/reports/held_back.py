@@ -17,6 +17,7 @@ from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import failure_history_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports.subject import Subject
@@ -105,10 +106,12 @@ class HeldItems:
     versions: set[Version] = field(default_factory=set)
     #: The packages that each target leaves after its own failures, and the targets that need repair.
     own: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    #: Those of these packages that were downgraded or rolled back without a failure, with the words for that.
+    undone: dict[tuple[str, str], dict[str, list[str]]] = field(default_factory=dict)
     damaged: set[tuple[str, str]] = field(default_factory=set)
     #: The losses of earlier runs that no rollback has mended, and that still last; and open regressions.
     losses: dict[tuple[str, str], ReportItem] = field(default_factory=dict)
-    #: The targets on which a later patch has failed; its own report has the rest.
+    #: The targets on which a later patch has failed, or whose patch was undone since.
     later: list[ReportItem] = field(default_factory=list)
 
     def beyond(self, key: tuple[str, str], told: set[str]) -> ReportItem | None:
@@ -117,7 +120,10 @@ class HeldItems:
         if item is None or item.tone == "bad":
             return item
         if earlier := sorted(self.own[key] - told):
-            held = f"{join_names(earlier)}, after another failure"
+            undone = self.undone.get(key, {})
+            held = [value for name in earlier for value in undone.get(name, ())]
+            if failed := [name for name in earlier if name not in undone]:
+                held.append(f"{join_names(failed)}, after another failure")
             note = Advice.of(
                 "for the reason of each hold, see ", Action.LIST_HOLDS(), "; to end a hold, run ", Action.RELEASE_HOLD()
             )
@@ -134,8 +140,20 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     if subject.parent is not None and subject.parent.kind == "maintenance":
         return _of_maintenance(tx, subject.parent)
     if subject.parent is not None and subject.parent.kind == "rollout":
-        return _of_rollout(tx, subject, request_of(subject.parent))
+        found = _of_rollout(tx, subject, request_of(subject.parent))
+        found.later += _undone_since(tx, subject)
+        return found
     return HeldItems()
+
+
+def _undone_since(tx: Tx, subject: Subject) -> list[ReportItem]:
+    """Return a line for each target on which an admin has undone the patch of a run."""
+    undone = failure_history_store.undone_patches(tx, [subject.team_id])
+    return [
+        ReportItem(name=f"An admin has since undone this patch on {one.name}", path=f"/console/orders/{key}")
+        for one in (rollout_store.targets_among(tx, subject.parent_id, subject.only) if undone else ())
+        if (key := one.orders.patch) in undone.get(one.place, ())
+    ]
 
 
 def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
@@ -167,6 +185,7 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
         of_own = [item for item in packages if (item.name, item.version) in own_held]
         key = target_key.parse(target.target).in_order, target.name
         found.own[key] = {item.name for item in of_own}
+        found.undone[key] = {one[0]: held_versions.undone([one], own.downgraded) for one in held_versions.unblamed(own)}
         named = naming.of_target(tx, subject.team_id, target.place, target.name) if own.is_open else ""
         items = _of_target(tx, target, named, own, today.story, of_own, is_left_out=request.is_unattended)
         found.of_targets.update((key, item) for item in items)

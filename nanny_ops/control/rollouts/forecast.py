@@ -89,7 +89,7 @@ class Planner:
         self._enter(place.scope)
         known = self._upkeep.get(place) or patch_status_store.PatchStatus(*place, self._team_id)
         looked_at = known.looked_at or self._last_listed(place.key)
-        is_known = looked_at is not None and not self._lacks_offer(machine)
+        is_known = looked_at is not None and not known.is_set_back and not self._lacks_offer(machine)
         packages, held = self._without_suspects(place, self._packages(machine)) if is_known else (None, [])
         reboot = self._reboot(machine, packages, required=known.body.get("reboot_required"))
         has_history = place in self._estimates.patches

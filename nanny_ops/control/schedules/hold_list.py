@@ -22,7 +22,7 @@ from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.package_pattern import first_match, matching
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
-from nanny_ops.control.patching.store.package_store import PackageFilter
+from nanny_ops.control.patching.store.package_store import UNCOUNTED, Package, PackageFilter
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import held_text
@@ -174,13 +174,8 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
     """Return which pending updates are held back and by whom, or still pinned, by the id of a guest or an agent."""
     found: dict[str, str] = {}
     for team_id in teams:
-        if not (targets := _by_target(tx, team_id, now, only_pending_suspects=True)):
-            continue
-        patterns = {item.package for _, held in targets.values() for item in held}
-        names = matching(package_store.names(tx, team_id), patterns)
-        pending = package_store.pending_named(tx, team_id, names)
-        for key, (target, held) in targets.items():
-            waiting = [row.name for row in pending.get(target.place, ())]
+        for key, (held, pending) in _with_pending(tx, team_id, now).items():
+            waiting = [row.name for row in pending]
             felt = [one for one in held if one.version or any(first_match(name, [one.package]) for name in waiting)]
             if felt:
                 holders = [f"{one.label} by {'the running search' if one.search_id else one.held_by}" for one in felt]
@@ -189,6 +184,32 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
         key = _key(pins.target)
         found[key] = f"{found.get(key, '')} {unheld_pins.describe([pins])}".strip()
     return found
+
+
+def count_skipped(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, int]:
+    """Return the number of updates that only a hold keeps from each guest or agent's host, by its id."""
+    return {
+        key: sum(
+            row.left_because in UNCOUNTED
+            and bool(first_match(row.name, [one.package for one in held if one.version in {"", None, row.candidate}]))
+            for row in pending
+        )
+        for team_id in teams
+        for key, (held, pending) in _with_pending(tx, team_id, now).items()
+    }
+
+
+def _with_pending(tx: Tx, team_id: str, now: datetime) -> dict[str, tuple[list[PackageException], list[Package]]]:
+    """Return the holds of each target, and its pending updates of the packages that are held anywhere."""
+
+    def read() -> dict[str, tuple[list[PackageException], list[Package]]]:
+        if not (targets := _by_target(tx, team_id, now, only_pending_suspects=True)):
+            return {}
+        patterns = {item.package for _, held in targets.values() for item in held}
+        pending = package_store.pending_named(tx, team_id, matching(package_store.names(tx, team_id), patterns))
+        return {key: (held, pending.get(target.place, [])) for key, (target, held) in targets.items()}
+
+    return tx.found(("holds with pending", team_id), read)
 
 
 def proposals(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHold]:

@@ -45,6 +45,8 @@ class UpkeepRow:
     looked_at: str | None = None
     age_seconds: int | None = None
     operation_id: str | None = None
+    #: The ids of its last patches that an admin has undone by a rollback, a restore or by hand.
+    undone_patches: list[str] = field(default_factory=list)
     #: The container images of a guest; null if it has none. ``state`` includes them, ``package_state`` does not.
     images: ImageCounts | None = None
     package_state: UpkeepState | None = None

@@ -4,6 +4,7 @@ The control plane, the agent and its jobs are real; Proxmox VE and the guest's a
 """
 
 import asyncio
+import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -97,6 +98,9 @@ def check(steps: Sequence[Step]) -> None:
             site.night.stage.tell(f"ADMIN {step}")
             await asyncio.sleep(60)
             await ACTS[step.verb](site, step.choice)
+            if step.verb.startswith("roll_back"):
+                await site.finish(matches=False)
+                assert wrong(await guest_views.of_cve(site), may_be_unknown=True) == [], f"unmatched after {step}"
             await site.finish()
             claims = [*await guest_views.of_versions(site), *await guest_views.of_cve(site)]
             assert wrong(claims, may_be_unknown=True) == [], f"right after {step}"
@@ -127,6 +131,30 @@ def steps_of(*texts: str) -> list[Step]:
 )
 def test_each_view_agrees_with_the_guest_after_the_steps_of_an_admin(steps: tuple[str, ...]) -> None:
     check(steps_of(*steps))
+
+
+def test_a_rollback_in_proxmox_is_told_as_history_with_the_discarded_period() -> None:
+    async def plot(site: AttendedGuest) -> None:
+        await patch(site, 0)
+        await asyncio.sleep(600)
+        await roll_back_in_proxmox(site, 0)
+        await site.finish()
+        schedule = await site.call("POST", "schedules", {"name": "weekly", "time": "sat 02:00"})
+        assert "Not checked yet" in await site.page(f"/schedules/{schedule['id']}")
+        await site.settle()
+        period = "changes made from .+? were discarded by a rollback or restore in Proxmox VE"
+        assert re.search(period, await site.page(""))
+        assert re.search(period, (await site.page(f"/guests/{site.id}")).rpartition(" History ")[2])
+        (status,) = [row for row in await site.items("upkeep") if row["name"] == NAME]
+        (last,) = await site.items("patches?mode=apply")
+        assert status["undone_patches"] == [last["id"]]
+        (run,) = await site.items("rollouts")
+        report = await site.page(f"/reports/{run['id']}")
+        assert f"An admin has since undone this patch on {NAME}" in report
+        refused = await site.send("POST", "downgrades", site.target | {"packages": [LIBRARY]})
+        assert f"is no longer installed on {NAME}" in refused.text
+
+    attend(plot)
 
 
 @SLOW

@@ -21,6 +21,7 @@ def fields(client: Client, guest: Mapping[str, Any]) -> dict[str, Any]:
     if patches := client.patches(1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode="apply"):
         last = patches[0]
         state = in_words(last.outcome or last.status)
-        found["last patch"] = f"{state}, {age(last.created_at)}; see 'nanny-ops patch show {guest['vmid']}'"
+        undone = ", undone since" if last.id in status.get("undone_patches", ()) else ""
+        found["last patch"] = f"{state}, {age(last.created_at)}{undone}; see 'nanny-ops patch show {guest['vmid']}'"
     times: dict[str, str] = (guest.get("patch_times") or {}).get("facts", {})
     return condition.fields(guest) | found | times

@@ -9,7 +9,7 @@ from nanny_ops.control.activity.overview import Overview
 from nanny_ops.control.activity.pages import figures, first_steps
 from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
-from nanny_ops.control.guest_state import nights, seen
+from nanny_ops.control.guest_state import held, nights, seen
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.http.page import Listed
 from nanny_ops.errors import Conflict
@@ -42,6 +42,7 @@ async def show_overview(visit: AsVisit, offset: Annotated[int, Query(ge=0)] = 0,
     )
     offset = offset if offset < len(machines) else 0
     shown = machines[offset : offset + ROWS]
+    exposed, settings = counts.exposed[:EXPOSED], visit.control.settings
     return visit.render(
         "overview.html",
         fleet=found,
@@ -52,8 +53,9 @@ async def show_overview(visit: AsVisit, offset: Annotated[int, Query(ge=0)] = 0,
         conditions=figures.conditions(found, shown),
         guests=counts,
         looked_after=counts.without(found.unpatched),
-        deferred={entry.guest.id: attention.why_deferred(found, entry) for entry in counts.exposed[:EXPOSED]},
-        exposed=counts.exposed[:EXPOSED],
+        deferred={entry.guest.id: attention.why_deferred(found, entry) for entry in exposed},
+        exposed=exposed,
+        on_hold=await visit.control.database.read(lambda tx: held.count(tx, exposed, settings, visit.now)),
         problems=problems,
         # A new installation begins with its first steps, unless something is already broken.
         steps_first=not found.history.runs and not any(item.tone == "bad" for item in problems),

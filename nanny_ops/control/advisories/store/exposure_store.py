@@ -108,10 +108,10 @@ class TotalFilter:
 
 
 def change_mark(tx: Tx) -> tuple[Any, ...]:
-    """Return a value that changes with each result of an order, and with new or removed targets and holds."""
+    """Return a value that changes with each result or rollback, and with new or removed targets and holds."""
     queries = (
         select(func.count(), func.max(upkeep.c.tried_at), func.count(upkeep.c.looked_at)),
-        select(func.count(), func.count(guests.c.gone_at)),
+        select(func.count(), func.count(guests.c.gone_at), func.max(guests.c.set_back_at)),
         select(func.count(), func.count(agents.c.revoked_at)),
         select(func.count(), func.count(package_exceptions.c.removed_at)),
     )
@@ -126,6 +126,22 @@ def targets(
     query = select(*columns).where(true() if teams is None else cve_targets.c.team_id.in_(teams))
     rows = tx.connection.execute(query if ids is None else query.where(cve_targets.c.id.in_(ids))).all()
     return {row.id: row for row in starmap(MatchedTarget, rows)}
+
+
+def with_kernels(tx: Tx, teams: Collection[str], since: datetime) -> list[tuple[MatchedTarget, str]]:
+    """Return the targets checked since a time whose running kernel is known, each with its set of Proxmox's kernels."""
+    key, kernel = (upkeep.c.body["installed"][name].as_string() for name in ("kernels_id", "kernel"))
+    is_same = (upkeep.c.scope == cve_targets.c.scope) & (upkeep.c.target == cve_targets.c.target)
+    query = select(key, cve_targets).join(upkeep, is_same).where(cve_targets.c.team_id.in_(teams))
+    rows = tx.connection.execute(query.where(cve_targets.c.checked_at >= since, key != "", kernel != ""))
+    return [(MatchedTarget(*row[1:]), row[0]) for row in rows]
+
+
+def kernel_owner(tx: Tx, scope: str, target: str) -> str:
+    """Return the id of the target whose kernel a target runs: its own, or for a container that of its node."""
+    query = select(cve_targets.c.id, cve_targets.c.host_id).filter_by(scope=scope, target=target)
+    row = tx.connection.execute(query).first()
+    return str(row.host_id or row.id) if row else ""
 
 
 def with_unfixed(tx: Tx, teams: Collection[str], release: str, package: str) -> list[str]:
@@ -178,11 +194,6 @@ def of_place(tx: Tx, scope: str, target: str, since: datetime) -> list[Exposure]
     """Return the exposures of a target that are open or were closed since a time."""
     is_here = (exposures.c.scope == scope) & (exposures.c.target == target)
     return _exposures(tx, is_here & (_OPEN | (exposures.c.closed_at >= since)))
-
-
-def make_due(tx: Tx, scope: str, target: str) -> None:
-    """Have a target matched again, and its history compared with the result."""
-    tx.connection.execute(update(cve_targets).filter_by(scope=scope, target=target).values(basis="", outcome=""))
 
 
 def is_waiting(tx: Tx, scope: str, target: str, cve: str) -> bool:

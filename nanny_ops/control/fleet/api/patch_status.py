@@ -1,11 +1,13 @@
 """Patch status of hosts and guests: pending updates, required reboots, end of support."""
 
 from dataclasses import replace
+from datetime import datetime
 from typing import Annotated
 
 from fastapi import Query, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import patch_metrics, patch_status
 from nanny_ops.control.fleet.api.conditions import with_conditions
@@ -40,12 +42,20 @@ async def list_upkeep(
 
     def read(tx: Tx) -> tuple[list[UpkeepRow], int]:
         rows, total = patch_status.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
-        return with_conditions(tx, person, rows), total
+        return _with_holds(tx, person, with_conditions(tx, person, rows), control.clock()), total
 
-    found, total = await control.database.read(read)
-    held = await control.database.read(lambda tx: hold_list.sentences(tx, person.teams, control.clock()))
-    rows = [replace(row, why=f"{held.get(row.guest_id or row.agent_id or '', '')} {row.why}".strip()) for row in found]
-    return paging.of(rows, total)
+    return paging.of(*await control.database.read(read))
+
+
+def _with_holds(tx: Tx, person: Person, rows: list[UpkeepRow], now: datetime) -> list[UpkeepRow]:
+    """Add the holds that are in force now, which the last check may not have known."""
+    sentences, counts = hold_list.sentences(tx, person.teams, now), hold_list.count_skipped(tx, person.teams, now)
+    found = []
+    for row in rows:
+        key = row.guest_id or row.agent_id or ""
+        left = None if row.left is None else row.left + counts.get(key, 0)
+        found.append(replace(row, why=f"{sentences.get(key, '')} {row.why}".strip(), left=left))
+    return found
 
 
 @router.get("/metrics", response_class=Response, responses={200: TEXT})

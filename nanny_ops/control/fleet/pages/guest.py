@@ -23,7 +23,6 @@ from nanny_ops.control.fleet.store import guest_search_store, proxmox_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.guest_state import attempt, held
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.schedules import patch_times
 from nanny_ops.control.settings import Settings
@@ -88,7 +87,7 @@ def columns_of(tx: Tx, shown: Sequence[Entry], settings: Settings, now: datetime
         "usage": guest_search.usage_of(tx, shown),
         "care": guest_search.care_of(tx, shown),
         "patches": attempt.last_of(tx, teams, [guest.id for guest in guests]),
-        "on_hold": held.count_others(tx, shown, ChosenHolds(tx, teams, settings, now, only=guests)),
+        "on_hold": held.count(tx, shown, settings, now),
         "conditions": {entry.guest.id: conditions.get(entry.place) for entry in shown},
     }
 

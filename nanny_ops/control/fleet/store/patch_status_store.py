@@ -28,6 +28,8 @@ INCONCLUSIVE = (
 )  # fmt: skip
 #: Keys of a body: the script's warnings that still hold, and the packages of ``UpkeepRow.pinned``.
 CAUTIONS, PINNED = "cautions", "pinned"
+#: That of the ids of the patches that an admin has undone. They outlast the holds, and so the failure history.
+UNDONE_PATCHES = "undone_patches"
 #: Built once, since each result uses them.
 _OF_TARGET = (upkeep.c.scope == bindparam("scope")) & (upkeep.c.target == bindparam("target"))
 _FIND, _DELETE, _ADD = select(upkeep).where(_OF_TARGET), delete(upkeep).where(_OF_TARGET), insert(upkeep)

@@ -50,6 +50,12 @@ def confirmed_by_downgrade(own: FailureHistory) -> list[Version]:
     return [version for one in own.regressions if one.confirmed for version in one.held]
 
 
+def unblamed(own: FailureHistory) -> list[Version]:
+    """Return the versions that were rolled back or downgraded, and that no evidence connects with a failure."""
+    blamed = {*own.versions.blamed, *own.versions.confirmed, *own.versions.undecided, *confirmed_by_downgrade(own)}
+    return [one for one in own.undone if one not in blamed]
+
+
 def undone(versions: Sequence[Version], downgraded: Collection[Version]) -> list[str]:
     """Return the values for versions that were downgraded, which a schedule does too, or that an admin rolled back."""
     ways = {

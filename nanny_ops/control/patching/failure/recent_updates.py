@@ -43,6 +43,9 @@ class DowngradeRecord:
     downgraded: list[Downgraded] = field(default_factory=list)
     #: The updates that a rollback has brought back since the last list, which lacks them.
     brought_back: list[RecentUpdate] = field(default_factory=list)
+    #: The sources in the last list of which that check has found no package installed. The node records the updates
+    #: outside the guest, and learns nothing of a package that a rollback has removed.
+    missing: list[str] = field(default_factory=list)
     #: The last search, with which the next one goes on.
     search_id: str = ""
     #: When a search has last tried each source in vain.
@@ -59,9 +62,11 @@ def of(tx: Tx, status: PatchStatus | None) -> list[RecentUpdate]:
     undone = set(failure_history.at(tx, TargetId(status.scope, status.target)).undone if status else ())
     lists = (_listed_by(tx, order_id) for order_id in _listing_orders(status))
     listed = next((one for one in lists if one is not None), [])
+    record = record_of(status)
     updates = restored({"recent_updates": listed}).recent_updates or []
+    updates = [one for one in updates if one.source not in record.missing]
     sources = {one.source for one in updates}
-    back = [one for one in record_of(status).brought_back if one.source not in sources]
+    back = [one for one in record.brought_back if one.source not in sources]
     return [one for one in (*updates, *back) if undone.isdisjoint(versions_of(one))]
 
 
@@ -109,7 +114,22 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is None:
         return
     record = record_of(status)
-    _put(tx, status, _with_report(status, order, report, _still_downgraded(tx, status, record), now))
+    record = _with_report(status, order, report, _still_downgraded(tx, status, record), now)
+    if report.recent_updates and report.installed is not None:
+        record = replace(record, missing=_missing(inventory(tx, status), report.recent_updates))
+    _put(tx, status, record)
+
+
+def _missing(found: PackageSet | None, updates: Collection[RecentUpdate]) -> list[str]:
+    if found is None:
+        return []
+    present = {(one.name, one.version) for one in found.packages}
+    return [
+        update.source
+        for update in updates
+        if update.updated
+        and not any(is_image(one.name) or (bare_name(one.name), one.version) in present for one in update.updated)
+    ]
 
 
 def remember_step(
@@ -131,7 +151,7 @@ def _with_report(
     elif report.recent_updates is not None:
         record = replace(record, listed_by="", patch_id="", tried={})
     if report.recent_updates is not None:
-        record = replace(record, brought_back=[])
+        record = replace(record, brought_back=[], missing=[])
     again = {one.source for one in report.downgraded}
     new = downgrade_effect.of_report(status, report, patch_downgrade.ended_at(order, now))
     return replace(record, downgraded=[*(one for one in earlier if one.update.source not in again), *new])

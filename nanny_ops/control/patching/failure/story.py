@@ -352,8 +352,10 @@ def _of_harm(own: FailureHistory, harm: Harm) -> Story:
     if story.is_restored:
         story = story.replacing(status=RESTORED)
     # The node's suspect has its reason, but a confirmed cause is better.
-    if not story.cause or harm.order_id != own.order_id or own.versions.confirmed:
-        story = story.replacing(cause=_causes(own))
+    breakage = harm.verdict.breakage or Breakage()
+    is_still_blamed = {name for name, _ in own.versions.blamed} == {breakage.package, *breakage.alike}
+    if not story.cause or not (harm.order_id == own.order_id or is_still_blamed) or own.versions.confirmed:
+        story = story.replacing(cause=_causes(own, but=held_versions.unblamed(own)))
     if harm.rollbacks:
         return story.replacing(search_result.ROLLED_BACK, data_loss=harm.discarded())
     return story
@@ -368,9 +370,10 @@ def _as_held(verdict: TargetVerdict, own: FailureHistory) -> TargetVerdict:
     return replace(verdict, repair=replace(verdict.repair, downgraded=still or verdict.repair.downgraded))
 
 
-def _causes(own: FailureHistory) -> list[str]:
+def _causes(own: FailureHistory, but: Collection[Version] = ()) -> list[str]:
     versions = (*own.versions.blamed, *own.versions.confirmed, *own.versions.undecided)
     proofs = {one: own.proof_of(one) for one in versions}
     proofs.update((one, "guest") for one in held_versions.confirmed_by_downgrade(own) if one in own.undone)
     unconfirmed = [one for one in own.undone if proofs.get(one) != "guest" and one not in own.versions.undecided]
+    unconfirmed = [one for one in unconfirmed if one not in but]
     return [*held_text.causes(proofs), *held_versions.undone(unconfirmed, own.downgraded)]

@@ -18,17 +18,16 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet.installed import RECENT_PATCHES
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
-from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
+from nanny_ops.control.fleet.store.patch_status_store import UNDONE_PATCHES, PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import image, package, status_update, updater
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, outside_rollbacks
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
-from nanny_ops.control.patching.store.failure_history_store import UNDONE_PATCHES
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.logic import target_key
@@ -83,6 +82,12 @@ def installed_since(tx: Tx, status: PatchStatus | None, since: datetime, now: da
     return sorted({one.name for patch in later for one in _changes(tx, patch.order_id)})
 
 
+def lost_versions(tx: Tx, status: PatchStatus | None) -> set[Version]:
+    """Return the versions of the patches that an admin has undone; a later patch may have installed them again."""
+    ids = status.body.get(UNDONE_PATCHES, ()) if status else ()
+    return _versions([one for order_id in ids for one in _changes(tx, order_id)])
+
+
 def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Compare what a check or a patch has stored about its target with the recent patches, and add it to those."""
     has_installed = order.spec.mode == "apply" and order.outcome in (Outcome.OK, Outcome.PARTIAL)
@@ -112,6 +117,7 @@ def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
             undone += gone
             if gone:
                 _mark_undone(tx, order, [patch])
+                outside_rollbacks.record(tx, status_update.place(tx, order), patch.order_id)
     if installed and not spec.script_id:  # the list of an own script need not have real versions
         patches.append(RecentPatch(order.id, order.finished_at or now, sorted(installed & pending)))
     _store(tx, order, patches)

@@ -8,14 +8,14 @@ from sqlalchemy import delete, func, insert, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.db.tables.patch import held_versions, upkeep
-from nanny_ops.control.fleet.store.patch_status_store import target_key
+from nanny_ops.control.fleet.store.patch_status_store import UNDONE_PATCHES, target_key
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patching.store.offered_store import CHUNK, Version
 
 #: The key in the body of a patch status.
 KEY = "setback"
-#: That of the ids of the patches that an admin has undone. They outlast the holds, and so the failure history.
-UNDONE_PATCHES = "undone_patches"
+#: That of the rollbacks and restores in Proxmox VE that have undone a patch.
+OUTSIDE_ROLLBACKS = "outside_rollbacks"
 _FIELDS = [column for column in held_versions.c if not column.primary_key and column.name != "team_id"]
 
 
@@ -62,9 +62,18 @@ def _versions_at(tx: Tx, place: TargetId) -> list[dict[str, Any]]:
 
 def undone_patches(tx: Tx, teams: Collection[str]) -> dict[TargetId, list[str]]:
     """Return the ids of the patches that an admin has undone, by scope and target."""
-    ids = upkeep.c.body[UNDONE_PATCHES]
-    query = select(upkeep.c.scope, upkeep.c.target, ids).where(
-        upkeep.c.team_id.in_(teams), ids.as_string().is_not(None)
+    return tx.found((UNDONE_PATCHES, *teams), lambda: _lists(tx, teams, UNDONE_PATCHES))
+
+
+def outside_rollbacks(tx: Tx, teams: Collection[str]) -> dict[TargetId, list[dict[str, Any]]]:
+    """Return the stored rollbacks and restores in Proxmox VE, by scope and target."""
+    return _lists(tx, teams, OUTSIDE_ROLLBACKS)
+
+
+def _lists(tx: Tx, teams: Collection[str], key: str) -> dict[TargetId, list[Any]]:
+    items = upkeep.c.body[key]
+    query = select(upkeep.c.scope, upkeep.c.target, items).where(
+        upkeep.c.team_id.in_(teams), items.as_string().is_not(None)
     )
     return {TargetId(scope, target): some for scope, target, some in tx.connection.execute(query)}
 

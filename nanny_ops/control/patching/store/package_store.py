@@ -16,6 +16,8 @@ from nanny_ops.control.fleet.target_id import TargetId
 
 #: Reasons for which a package manager leaves a package in every run, whatever the order says.
 LEFT_BY_MANAGER = frozenset({"held", "pinned", "phased", "kept_back"})
+#: The reasons that the stored number of skipped updates omits; such an update counts as skipped while it is held.
+UNCOUNTED = ("", "exception", "not_selected", "rolled_back")
 _IS_PENDING = (packages.c.installed != packages.c.candidate) & (packages.c.installed != "")
 
 

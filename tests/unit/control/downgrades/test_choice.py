@@ -26,6 +26,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import Downgrade
+from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.probe import Probe
@@ -246,3 +247,18 @@ def test_a_plan_drafts_an_order_and_shows_its_warnings_only_if_there_is_work(gue
     assert warning.endswith("shop has app=2.")
     assert not guest.orders.by_id
     assert "Its partner is down." in guest.prepare("app").spec.warnings
+
+
+def test_an_update_whose_packages_a_check_has_not_found_is_not_listed(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    report = PatchReport(recent_updates=[APP, TLS], installed=InstalledReport(digest="d"))
+    listed = msgspec.to_builtins(report.recent_updates)
+    monkeypatch.setattr(status_update, "place", lambda *_: PLACE)
+    monkeypatch.setattr(patch_status_store, "find", lambda *_: guest.status)
+    monkeypatch.setattr(patch_status_store, "put", lambda _tx, row: setattr(guest, "status", row))
+    check = guest.orders.add("check")
+    for versions, expected in (({"tls": "2"}, [TLS]), ({"tls": "2", "app": "2"}, [APP, TLS])):
+        guest.install(**versions)
+        recent_updates.remember(None, check, report, NOW)
+        assert recent_updates.of(SimpleNamespace(cached=lambda _key: listed), guest.status) == expected

@@ -13,11 +13,14 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guest_state import seen
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import update_supply
+from nanny_ops.control.patching.failure import story
 from nanny_ops.protocol.reboot import RebootRequest
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.fakes.simulated_fleet import TEAM
 from tests.support import careful
 from tests.support.operator_client import sign_in_as, submit
 from tests.support.overview import overview_of
@@ -101,6 +104,24 @@ def test_an_admins_rollback_shows_the_discarded_period(sim: PackagedFleet, fleet
     assert period in fleet.get(f"/api/orders/{item['url'].rpartition('/')[2]}").json()["reason"]
     sim.run(8 * 86400)
     assert not overview_of(sim).states
+
+
+def test_an_admins_rollback_is_no_part_of_an_earlier_failure(sim: PackagedFleet, fleet: TestClient) -> None:
+    def causes() -> list[str]:
+        place = TargetId("c", f"lxc:{sim.machines['shop'].vmid}")
+        return list(sim.database.read_now(lambda tx: story.at(tx, TEAM, place)).story.as_record().values("cause"))
+
+    sim.without_downgrades().order("shop")
+    before = causes()
+    sim.guests["shop"].kept.clear()
+    sim.order("shop")
+    sim.roll_back("shop")
+    assert "cart 2" in before[0]
+    assert causes() == before
+    (state,) = overview_of(sim).states
+    assert state.title == "shop: 1 security update held"
+    losses = state.record.values("data_loss")
+    assert [one.endswith("(earlier rollback, after a failed patch)") for one in losses] == [True, False]
 
 
 def test_the_cves_count_a_version_as_held_after_its_failure(sim: PackagedFleet) -> None:

@@ -144,6 +144,16 @@ def test_the_fixes_of_a_guest_that_its_schedule_leaves_out_are_counted_apart(
     assert "Security updates for" not in page
 
 
+def test_a_hold_on_a_guest_without_a_schedule_is_listed(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(place_patch(fleet), "openssl")
+    schedule = {"name": "w", "time": "sat 02:00", "exclude": {"vmids": [100]}}
+    fleet.post("/api/schedules", json=schedule).raise_for_status()
+    assert fleet.get("/api/overview").json()["held"] == {}
+    fleet.post("/api/package-exceptions", json={"package": "openssl", "reason": "test"}).raise_for_status()
+    assert fleet.get("/api/overview").json()["held"] == {"openssl": ["web1"]}
+    assert ">1 security, held<" in console.get("/console/guests").text
+
+
 def test_the_main_button_omits_a_guest_that_its_schedule_leaves_out(console: TestClient, fleet: TestClient) -> None:
     for vmid in ("100", "101"):
         order = fleet.post("/api/patches", json={"agent_id": "a1", "vmid": vmid, "mode": "dry-run"}).json()

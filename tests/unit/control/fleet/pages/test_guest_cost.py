@@ -61,7 +61,7 @@ def test_the_columns_of_a_page_read_no_row_of_other_guests(database: Database, n
 
     def read(tx: Tx) -> None:
         columns = columns_of(tx, guest_search.rate(tx, shown, now), Settings(), now)
-        assert columns["on_hold"]["guest-200"] == 1
+        assert columns["on_hold"]["guest-200"].others == 1
 
     assert rows_per_guest(database, now, read, "held") == 0
 
