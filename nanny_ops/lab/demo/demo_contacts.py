@@ -54,7 +54,7 @@ def install(lab: Lab) -> None:
         return
     guest, page = lab.power.simulated(MAIL), f"srv/{NAME}.html"
     guest.write_packages([*guest.packages(), Package(NAME, OLD.version, NEW.version)])
-    files = {f"{FOLDER}/handler-{deb.version}": deb.files[f"{FOLDER}/handler"] for deb in (OLD, NEW)}
+    files = {f"{FOLDER}/handler-{deb.version}": str(deb.files[f"{FOLDER}/handler"]) for deb in (OLD, NEW)}
     system.write_files(guest, {**files, "var/lib/simulated/postinst": SIMULATED_POSTINST, page: "<h1>Contacts</h1>\n"})
     demo_guests.run_in(lab, MAIL, SIMULATED_POSTINST)
 

@@ -25,15 +25,18 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.reader import Reader
-from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
+from nanny_ops.protocol.installed import InstalledPackage, InstalledReport, KernelChangelog
 from nanny_ops.protocol.kernel_trial import KernelTrialOutlook
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, System
 from nanny_ops.protocol.text import clock
 
+KERNEL, OLD_KERNEL, NEW_KERNEL = "proxmox-kernel-7.0", "7.0.14-29", "7.0.14-30"
+#: Made up; the changelog of the new kernel names it.
+KERNEL_CVE = "CVE-2099-0003"
 UPDATES = [
-    PackageChange(name="proxmox-kernel-7.0", old_version="7.0.14-29", version="7.0.14-30", security=False),
+    PackageChange(name=KERNEL, old_version=OLD_KERNEL, version=NEW_KERNEL, security=False),
     PackageChange(name="pve-manager", old_version="9.3.0", version="9.3.1", security=False),
     PackageChange(name="libssl3t64", old_version="3.5.1-1", version="3.5.1-1+deb13u1", security=True),
 ]
@@ -83,7 +86,7 @@ class SimulatedNode:
             platform=SYSTEM.id,
             platform_family=SYSTEM.id,
             platform_version=SYSTEM.version,
-            kernel_version="6.8.12-11-pve" if self.is_patched and not self.needs_reboot else "6.8.12-9-pve",
+            kernel_version=f"{self._running_kernel}-pve",
             kernel_arch="x86_64",
             os_type="linux",
             primary_ip=address,
@@ -166,7 +169,25 @@ class SimulatedNode:
             architecture="amd64",
             kernel=self.facts().kernel_version,
             processes_read=True,
+            kernels=[self._kernel(OLD_KERNEL), self._kernel(NEW_KERNEL)],
         )
+
+    def _kernel(self, version: str) -> KernelChangelog:
+        newest = NEW_KERNEL if self.is_patched else OLD_KERNEL
+        is_installed = version in (OLD_KERNEL, newest)
+        return KernelChangelog(
+            package=f"proxmox-kernel-{version}-pve-signed" if is_installed else KERNEL,
+            version=version,
+            release=f"{version}-pve",
+            is_running=version == self._running_kernel,
+            is_installed=is_installed,
+            boots_next=version == newest,
+            fixes=[KERNEL_CVE] if version == NEW_KERNEL else [],
+        )
+
+    @property
+    def _running_kernel(self) -> str:
+        return NEW_KERNEL if self.is_patched and not self.needs_reboot else OLD_KERNEL
 
     @property
     def _path(self) -> str:
