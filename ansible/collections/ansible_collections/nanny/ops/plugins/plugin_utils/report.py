@@ -222,7 +222,7 @@ def _text(record, key, max_length):
 
 
 def _left(report, record):
-    entry = {key: _text(record, key, NAME) for key in ("name", "old_version", "version")}
+    entry = {key: _text(record, key, NAME) for key in ("name", "old_version", "version", "pinned_by")}
     flag = record.get("security")
     entry.update(why=_text(record, "why", WORD), reason="", security=flag if isinstance(flag, bool) else None)
     entry.update((key, _text(record, key, NAME).split()[:5]) for key in ("needs", "removes"))

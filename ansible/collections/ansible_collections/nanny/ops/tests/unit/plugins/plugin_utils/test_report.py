@@ -60,6 +60,7 @@ def test_notes_become_a_report():
             "security": None,
             "needs": [],
             "removes": [],
+            "pinned_by": "",
         }
     ]
     assert (told["reboot_required"], told["reboot_why"], told["not_refreshed"]) == (True, ["dbus"], ["http://x"])
