@@ -35,6 +35,9 @@ class Calls(ABC):
     @abstractmethod
     def _every(self, path: str, filters: Mapping[str, str], limit: int) -> Iterator[dict[str, Any]]: ...
 
+    @abstractmethod
+    def _download(self, path: str, filters: Mapping[str, str]) -> Iterator[bytes]: ...
+
     def _record(self, kind: type[T], values: Any) -> T:
         return record(kind, values)
 

@@ -5,9 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Literal
 
-import httpx
-
-from nanny_ops.client.api_error import refusal
 from nanny_ops.client.call import PAGE, Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.client.response import decode_list
@@ -28,8 +25,6 @@ InventoryNoun = Literal["clusters", "nodes", "guests", "storages", "tasks"]
 
 class FleetCalls(Calls):
     """Methods of :class:`nanny_ops.client.Client` for the fleet."""
-
-    _http: httpx.Client
 
     def overview(self) -> wire.FleetOverview:
         """Show what needs attention, the fleet in numbers, and the next runs of schedules."""
@@ -112,8 +107,4 @@ class FleetCalls(Calls):
 
     def audit_export(self) -> Iterator[bytes]:
         """Yield every entry with its hashes as lines of JSON, oldest first, as they come. Raises Forbidden."""
-        with self._http.stream("GET", "/api/audit/export") as answer:
-            if not answer.is_success:
-                answer.read()
-                raise refusal(answer)
-            yield from answer.iter_bytes()
+        return self._download("/api/audit/export", {})

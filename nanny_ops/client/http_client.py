@@ -182,6 +182,20 @@ class Client(
         """Yield the raw rows of an API list."""
         yield from self._every(path, filters, limit)
 
+    def _download(self, path: str, filters: Mapping[str, str]) -> Iterator[bytes]:
+        """Yield a response in pieces, as they come. Raises NannyError, also if it ends early."""
+        given = {name: value for name, value in filters.items() if value}
+        try:
+            with self._http.stream("GET", path, params=given) as answer:
+                if not answer.is_success or "text/html" in answer.headers.get("content-type", ""):
+                    answer.read()
+                    raise misunderstood(self.url, answer) or refusal(answer)
+                yield from answer.iter_bytes()
+        except httpx.TransportError as error:
+            raise Unreachable(
+                f"The download from {self.url} failed: {str(error) or type(error).__name__}. Try again."
+            ) from error
+
     def _every(self, path: str, filters: Mapping[str, str], limit: int) -> Iterator[dict[str, Any]]:
         given, offset = {name: value for name, value in filters.items() if value}, 0
         while offset < limit:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Literal
 
 from nanny_ops.client.call import PAGE, Calls, segment
@@ -10,9 +10,11 @@ from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
     from nanny_ops.protocol import package_exception as wire_exception
+    from nanny_ops.protocol import package_history as wire_history
     from nanny_ops.protocol import patch as wire_patch
 else:
     wire_exception = LazyModule("nanny_ops.protocol.package_exception")
+    wire_history = LazyModule("nanny_ops.protocol.package_history")
     wire_patch = LazyModule("nanny_ops.protocol.patch")
 
 
@@ -28,6 +30,15 @@ class PatchCalls(Calls):
     def patches(self, limit: int = PAGE, **filters: str) -> list[wire_patch.PatchOperation]:
         """List orders, newest first; filters are agent_id, status, outcome, vmid and mode."""
         return [self._record(wire_patch.PatchOperation, row) for row in self._every("/api/patches", filters, limit)]
+
+    def package_history(self, limit: int = PAGE, **filters: str) -> list[wire_history.PackageHistoryRow]:
+        """List the changes of packages, newest first; filters are since, until, agent_id, vmid and outcome."""
+        rows = self._every("/api/package-history", filters, limit)
+        return [self._record(wire_history.PackageHistoryRow, row) for row in rows]
+
+    def package_history_export(self, **filters: str) -> Iterator[bytes]:
+        """Yield those changes as CSV, oldest first, as they come. Raises Unreachable if the download ends early."""
+        return self._download("/api/package-history/export", filters)
 
     def patch(self, operation_id: str) -> wire_patch.PatchOperation:
         """Show an order with its package list. Raises NotFound."""

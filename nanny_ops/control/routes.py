@@ -84,6 +84,7 @@ from nanny_ops.control.orders.api import realtime as realtime_api
 from nanny_ops.control.orders.pages import order as order_pages
 from nanny_ops.control.patching.api import agent_update as agent_update_api
 from nanny_ops.control.patching.api import exclusion as exclusion_api
+from nanny_ops.control.patching.api import history as package_history_api
 from nanny_ops.control.patching.api import hold as hold_api
 from nanny_ops.control.patching.api import package as package_api
 from nanny_ops.control.patching.api import patch as patch_api
@@ -143,6 +144,7 @@ ROUTERS = (
     audit_api.router,
     order_api.router,
     patch_api.router,
+    package_history_api.router,
     rollout_api.router,
     script_api.router,
     signature_api.router,

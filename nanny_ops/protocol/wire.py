@@ -45,6 +45,7 @@ from nanny_ops.protocol.maintenance import Maintenance, MaintenanceRequest
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, OutputChunk, Renew
 from nanny_ops.protocol.order import Order, OrderRecord, OrderResult, OrderResultAnswer
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
+from nanny_ops.protocol.package_history import PackageHistoryRow
 from nanny_ops.protocol.patch import (
     PatchOperation,
     PatchRecord,
@@ -291,6 +292,7 @@ ANSWERS = (
     AgentsMoved,
     TeamKey,
     AuditEntry,
+    PackageHistoryRow,
 )
 CONVERSATIONS = (
     *(ChatRequest, ChatReceipt, ChatSession, ChatEvent, thread.ThreadRequest, thread.Thread, thread.ThreadMessages),

@@ -150,7 +150,7 @@ SHARDS = (
         "downgrades",
         files=(
             *_tests("integration/downgrades", "debian_updates", "downgrade_jobs", "repack", "replacement"),
-            *_tests("e2e", "downgrade"),
+            *_tests("e2e", "downgrade", "package_history"),
             *_tests("machines", "node_downgrade"),
         ),
         repeats=("tests/integration/downgrades/",),

@@ -26,7 +26,7 @@ from nanny_ops.control.llm import store as llm_store
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.orders.store import retention_store
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching.store import offered_store
+from nanny_ops.control.patching.store import offered_store, package_history_store
 from nanny_ops.control.playbooks.play_report import MAX_ROWS
 from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.control.rollouts.store import tested_store
@@ -78,7 +78,7 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
 
     After a long pause, or a shorter retention, millions are due: deleting in steps lets other writes run.
     """
-    dropped = (
+    dropped = [
         usage_store.delete_old(tx, now - timedelta(days=RAW_DAYS)),
         usage_store.delete_days(tx, day_number(now) - ROLLED_DAYS),
         schedule_run_store.delete_old(tx, now - timedelta(days=SCHEDULE_RUN_DAYS)),
@@ -87,9 +87,11 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
         task_store.delete_old(tx, now - timedelta(days=TASK_DAYS)),
         metrics_store.delete_old(tx, now - timedelta(hours=settings.metrics_retention_hours)),
         event_store.delete_old(tx, now - timedelta(hours=settings.event_retention_hours)),
-    )
+    ]
     if settings.operation_retention_days:
-        exposure_store.delete_old(tx, now - timedelta(days=settings.operation_retention_days))
+        before = now - timedelta(days=settings.operation_retention_days)
+        exposure_store.delete_old(tx, before)
+        dropped.append(package_history_store.delete_old(tx, before))
     if settings.play_report_days:
         play_report_store.delete_old(tx, now - timedelta(days=settings.play_report_days))
     play_report_store.delete_excess(tx, MAX_ROWS)
@@ -101,7 +103,8 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
         succession.before_deletion(tx, scope, now)
     inventory_store.delete_abandoned(tx, abandoned)
     offered_store.delete_old(tx, now - timedelta(days=OFFERED_DAYS))
-    unused = package_set_store.delete_unused(tx, now - timedelta(hours=UNUSED_SET_HOURS), tested_store.set_ids(tx))
+    needed = tested_store.set_ids(tx) | package_history_store.set_ids(tx)
+    unused = package_set_store.delete_unused(tx, now - timedelta(hours=UNUSED_SET_HOURS), needed)
     enrollment_store.delete_expired_codes(tx, now - timedelta(hours=DEVICE_CODE_HOURS))
     user_store.delete_expired_tokens(tx, now)
     return max(dropped) >= DELETE_BATCH or unused >= package_set_store.CHUNK

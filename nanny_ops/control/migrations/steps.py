@@ -2,7 +2,7 @@
 
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.migrations import calendar_urls, held_version_rows, old_verdicts, open_searches
+from nanny_ops.control.migrations import calendar_urls, earlier_changes, held_version_rows, old_verdicts, open_searches
 
 #: Each step with the first revision that does not need it, in the order in which they run.
 STEPS = (
@@ -11,6 +11,7 @@ STEPS = (
     ("0048", old_verdicts.fill_in),
     ("0067", calendar_urls.encrypt),
     ("0067", open_searches.abort),
+    ("0074", earlier_changes.fill),
 )
 
 

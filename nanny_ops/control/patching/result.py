@@ -39,6 +39,7 @@ from nanny_ops.control.patching.failure import (
     unverified_downgrades,
     withholding,
 )
+from nanny_ops.control.patching.history import recording
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
@@ -221,6 +222,7 @@ def ingest(
     if body is not None:
         patch_store.add_report(tx, ended, body, carried_baseline.to_keep(tx, ended, metadata.baseline))
         report = restored(body)
+    recording.after_patch(tx, ended, changes, report)
     if not ended.request_as(PatchSpec).clone_only:  # a try says nothing about its guest
         _remember(tx, ended, metadata, changes if listed else None, report, now, is_void=is_void)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)

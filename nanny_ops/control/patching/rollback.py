@@ -49,6 +49,7 @@ from nanny_ops.control.patching.failure import (
     undone_downgrade,
     undone_patch,
 )
+from nanny_ops.control.patching.history import recording
 from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol import data_loss, kept_state
@@ -150,6 +151,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         snapshot_update.remember_kept_states(tx, order, result.kept_states, now)
         if order.outcome not in (*DONE, *DOUBTFUL):
             return
+        recording.after_rollback(tx, order, order.request_as(RollbackSpec).snapshot, is_done=order.outcome in DONE)
         scope, target = status_update.place(tx, order)
         row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
         if (kept := patch_status_store.find(tx, scope, target)) is not None:

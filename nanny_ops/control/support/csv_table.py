@@ -1,5 +1,6 @@
 """Tables as CSV that a spreadsheet shows as text."""
 
+import codecs
 import csv
 import io
 import re
@@ -13,11 +14,14 @@ _FORMULA = re.compile('(?:^|(?<=[;\t\r\n]))(?=[ "]*[-=+@\uff1d\uff0b\uff0d\uff20
 
 def write(columns: Sequence[str], rows: Iterable[Sequence[object]]) -> bytes:
     """Return UTF-8 with a BOM, which Excel needs; None is an empty cell."""
+    return codecs.BOM_UTF8 + lines([columns]) + lines(rows)
+
+
+def lines(rows: Iterable[Sequence[object]]) -> bytes:
+    """Return further rows of a table that is sent in pieces."""
     text = io.StringIO()
-    writer = csv.writer(text)
-    writer.writerow(columns)
-    writer.writerows(map(_as_text, row) for row in rows)
-    return text.getvalue().encode("utf-8-sig", "replace")
+    csv.writer(text).writerows(map(_as_text, row) for row in rows)
+    return text.getvalue().encode("utf-8", "replace")
 
 
 def _as_text(cell: object) -> object:

@@ -69,8 +69,8 @@ def test_a_page_of_a_proxy_is_no_answer() -> None:
 
 #: Calls that return bytes or nothing, or whose answer has no field that sets it apart.
 UNCHECKED = {
-    "archive_thread", "audit_export", "decide", "logout", "output", "playbook_events", "playbook_output",
-    "remove_schedule", "remove_window", "schedule_feed", "script_content",
+    "archive_thread", "audit_export", "decide", "logout", "output", "package_history_export", "playbook_events",
+    "playbook_output", "remove_schedule", "remove_window", "schedule_feed", "script_content",
 }  # fmt: skip
 
 

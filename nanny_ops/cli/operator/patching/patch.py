@@ -3,11 +3,12 @@
 import sys
 from contextlib import suppress
 from dataclasses import asdict
+from pathlib import Path
 from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_downgrade, patch_now
+from nanny_ops.cli.operator.patching import package_history, patch_downgrade, patch_now
 from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
@@ -16,7 +17,7 @@ from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, Places,
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, is_window, printable, show, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import NotFound
+from nanny_ops.errors import NotFound, SettingsError
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.progress import FOR_PROGRAMS
 from nanny_ops.protocol.operation import GOOD
@@ -80,14 +81,28 @@ def list_patches(
     outcome: OrderOutcome = "",
     guest: Annotated[str, typer.Option("--guest", help="Only for this guest: number or name.")] = "",
     mode: Annotated[str, choice(get_args(Mode), "Only in this mode")] = "",
+    packages: Annotated[bool, typer.Option("--packages", help="List each change of a package, for an audit.")] = False,
+    since: Annotated[str, typer.Option(help="With --packages: the first day (UTC); default: 30 days ago.")] = "",
+    until: Annotated[str, typer.Option(help="With --packages: the last day; default: now.")] = "",
+    output: Annotated[Path | None, typer.Option(help="With --packages: write all rows to this .csv file.")] = None,
     as_json: AsJson = False,
     limit: Limit = 50,
 ) -> None:
-    """List patch tasks, newest first."""
+    """List patch tasks, or the packages that were changed; newest first."""
+    if not packages and (since or until or output):
+        raise SettingsError("--since, --until and --output are for the package history; add --packages.")
+    if packages and (status or mode):
+        raise SettingsError("--status and --mode select tasks; leave them out with --packages, or use --outcome.")
     with connect() as client:
         agent_id = find_agent(client, agent)["agent_id"] if agent else ""
-        filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "mode": mode}
-        patches = client.patches(limit, vmid=to_vmid(client, guest), **filters)
+        filters = {"agent_id": agent_id, "outcome": outcome, "vmid": to_vmid(client, guest)}
+        if output:
+            package_history.write(output, client.package_history_export(since=since, until=until, **filters))
+            return
+        if packages:
+            package_history.print_table(client, filters | {"since": since, "until": until}, limit, as_json=as_json)
+            return
+        patches = client.patches(limit, status=status, mode=mode, **filters)
         found = [asdict(patch) for patch in patches]
         if found and not as_json:
             places = Places(client, [row["target"] for row in found])

@@ -13,6 +13,7 @@ NEEDS = {
 #: By option, the one beside which it does nothing.
 OVERRULED = {
     "report": {"--full": "--list", "--last-run": "--list"},
+    "patch list": {"--limit": "--output", "--json": "--output"},
     "patch now": {"--no-wait": "--fail-on"},
 }
 

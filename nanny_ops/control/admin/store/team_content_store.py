@@ -23,6 +23,7 @@ from nanny_ops.control.db.tables.core import (
 )
 from nanny_ops.control.db.tables.corpus import corpora, corpus_documents, saved_references
 from nanny_ops.control.db.tables.notification import notification_targets
+from nanny_ops.control.db.tables.package import package_history
 from nanny_ops.control.db.tables.patch import order_events, package_exceptions
 from nanny_ops.control.db.tables.proxmox import clusters, guests, nodes, storages, tasks
 from nanny_ops.control.db.tables.schedule import schedules, windows
@@ -124,6 +125,8 @@ def move(tx: Tx, agent_ids: Collection[str], cluster_pk: str | None, old: str, n
     chosen = {name: _owned_by(table, agent_ids, scopes) for name, table in METADATA.tables.items()}
     # The parent of an order stays with the old team, which must not see later events of the moved orders.
     tx.connection.execute(update(operations).where(operations.c.agent_id.in_(agent_ids)).values(parent_id=None))
+    moved = package_history.c.agent_id.in_(agent_ids)
+    tx.connection.execute(update(package_history).where(moved).values(run="", run_name=""))
     for name, own in chosen.items():
         if own is not None:
             table = METADATA.tables[name]

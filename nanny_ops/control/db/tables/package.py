@@ -1,8 +1,8 @@
 """Tables of installed packages and of versions."""
 
-from sqlalchemy import JSON, Column, ForeignKey, Integer, LargeBinary, String, Table
+from sqlalchemy import JSON, Boolean, Column, ForeignKey, Index, Integer, LargeBinary, String, Table, Text
 
-from nanny_ops.control.db.columns import Id, Instant, metadata
+from nanny_ops.control.db.columns import Id, Instant, Sequence, metadata
 from nanny_ops.control.db.columns import team as team_column
 
 #: The installed packages of all targets that have the same ones, in any team; ``upkeep`` names a set in its body. The
@@ -58,4 +58,35 @@ image_tags = Table(
     Column("due_at", Instant),
     Column("answer", JSON(none_as_null=True)),
     Column("seen", JSON, nullable=False),
+)
+
+#: Each change of a package on a target; see ``PackageHistoryRow``. Rows outlive their tasks, and move with their agent.
+package_history = Table(
+    "package_history",
+    metadata,
+    Column("id", Sequence, primary_key=True),
+    team_column(),
+    *(Column(name, Id, nullable=False) for name in ("agent_id", "task", "run")),
+    Column("vmid", Integer),
+    Column("time", Instant, nullable=False),
+    # The end of the task that has made or noticed the change.
+    Column("recorded_at", Instant, nullable=False),
+    Column("changed_after", Instant),
+    Column("security", Boolean),
+    *(Column(name, Text, nullable=False) for name in ("target_id", "target", "name", "node")),
+    *(Column(name, Text, nullable=False) for name in ("package", "old_version", "new_version", "action", "source")),
+    *(Column(name, Text, nullable=False) for name in ("outcome", "run_name", "requester", "approver")),
+    Index("ix_package_history_time_id", "time", "id"),
+    Index("ix_package_history_vmid_time_id", "vmid", "time", "id"),
+)
+
+#: What the next reading of a target's packages is compared with; see ``package_history_store.Reading``.
+package_readings = Table(
+    "package_readings",
+    metadata,
+    Column("target_id", String(128), primary_key=True),
+    team_column(),
+    *(Column(name, Id, nullable=False) for name in ("agent_id", "set_id", "doubted_task")),
+    Column("read_at", Instant, nullable=False),
+    Column("changes", JSON, nullable=False),
 )

@@ -21,6 +21,8 @@ from nanny_ops.control.orders.pages import patch_result
 from nanny_ops.control.orders.pages.output import read_progress
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.api import history as package_history_api
+from nanny_ops.control.patching.store import package_history_store
 from nanny_ops.control.release_upgrades import api as release_upgrade_api
 from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.rollouts import target_record
@@ -28,6 +30,7 @@ from nanny_ops.control.rollouts.state import has_report, request_of
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.reboot import RebootRequest
+from nanny_ops.protocol.text.clock import EPOCH
 
 router = make_router()
 #: Kinds that have a page of their own.
@@ -102,6 +105,16 @@ async def download_orders(visit: AsVisit, query: Wanted) -> Response:
         return order_history.page(tx, wanted, MAX_ROWS)[0]
 
     return csv_file("orders", COLUMNS, map(_row, await visit.control.database.read(read)))
+
+
+@router.get("/orders/package-history.csv")
+@directory.action("Export the package history", "/console/orders", role="viewer", also="download csv audit installed")
+async def download_package_history(visit: AsVisit, query: Wanted) -> Response:
+    """Download each change of a package on the chosen days, oldest first."""
+    days = query.for_visit(visit)
+    until = days.before or visit.now + timedelta.resolution
+    wanted = package_history_store.Filter(teams=days.teams, since=days.since or EPOCH, until=until)
+    return await package_history_api.export_package_history(visit.control, wanted)
 
 
 def _row(row: order_history.NamedOrder) -> tuple[object, ...]:
