@@ -3,7 +3,7 @@
 import csv
 import random
 from collections.abc import Iterator
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -23,13 +23,14 @@ from nanny_ops.control.db.tables.package import package_history
 from nanny_ops.control.db.tables.rollout import rollouts
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.migrations import steps
-from nanny_ops.control.patching.history import differences
+from nanny_ops.control.patching.history import differences, recording
 from nanny_ops.control.patching.history import export as history_export
 from nanny_ops.control.patching.history.differences import Source
 from nanny_ops.control.patching.store import package_history_store
 from nanny_ops.control.patching.store.package_history_store import Change
 from nanny_ops.errors import DatabaseUnreachable, SettingsError, Unreachable
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
+from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.console_site import Reporter
@@ -140,6 +141,24 @@ def test_the_rows_of_a_harmful_patch_lead_to_what_the_guest_has(packaged: Packag
     assert replayed({"app": "1", "libssl": "1"}, rows) == has
     assert ("app", "2", "1", "downgrade", "automatic_downgrade" if has_downgrades else "rollback", None) in rows
     assert "other_tool" not in {one.source for one in rows}
+
+
+def test_the_order_decides_the_source_and_dry_runs_and_clones_have_no_rows(packaged: PackagedFleet) -> None:
+    packaged.publish("app")
+    packaged.order("only")
+    patch, listed = packaged.jobs[-1].order, [PackageChange(name="app", old_version="1", version="2")]
+    assert recording.own_changes(patch, listed, None) == [Change("app", "1", "2", "upgrade", "patch")]
+    cases: list[tuple[dict[str, Any], list[str]]] = [
+        ({"mode": "dry-run"}, []),
+        ({"clone_only": True}, []),
+        ({"downgrade": {"packages": ["app"]}}, ["downgrade"]),
+        ({"downgrade": {"packages": ["app"], "is_search_step": True}}, ["bisection"]),
+        ({"downgrade": {"packages": ["app"], "is_unattended": True}}, ["automatic_downgrade"]),
+        ({"undo": {"patch_id": patch.id}}, ["automatic_downgrade"]),
+    ]
+    for terms, sources in cases:
+        found = recording.own_changes(replace(patch, request=patch.request | terms), listed, None)
+        assert [one.source for one in found] == sources
 
 
 def test_old_rows_are_deleted_and_the_last_reading_keeps_its_set(packaged: PackagedFleet) -> None:
