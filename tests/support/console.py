@@ -5,13 +5,12 @@ import html
 import re
 from collections.abc import Callable
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Page
 
 from tests.support.browser import WIDE
-from tests.support.routers import CONSOLE_ROUTES
+from tests.support.console_pages import route_of
 from tests.support.tiers import is_full
 
 OpenConsole = Callable[..., Page]
@@ -22,9 +21,7 @@ RULES = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"
 LAYOUT_RULES = [
     "color-contrast", "link-in-text-block", "target-size", "scrollable-region-focusable", "button-name", "link-name",
 ]  # fmt: skip
-NO_PAGE = r"\.(csv|json)$|/(live|static/.*|sign-in.*|{path:path})$"
-#: Addresses of pages, and those that :func:`check_page` has seen in this process.
-PAGES = [route for route in CONSOLE_ROUTES if "GET" in route.methods and not re.search(NO_PAGE, route.path)]
+#: The addresses of the pages that :func:`check_page` has seen in this process.
 CHECKED: set[str] = set()
 
 
@@ -85,11 +82,6 @@ def violations(page: Page, layout_only: bool = False) -> list[str]:
     options = {"runOnly": LAYOUT_RULES if layout_only else RULES, "resultTypes": ["violations"], "preload": False}
     found = page.evaluate("async (options) => (await axe.run(options)).violations", options)
     return [f"{rule['id']}: {node['html']} {node['failureSummary']}" for rule in found for node in rule["nodes"][:2]]
-
-
-def route_of(url: str) -> str:
-    """Return the pattern of a page's address; empty for anything else."""
-    return next((route.path for route in PAGES if route.path_regex.match(urlsplit(url).path)), "")
 
 
 def crawl(page: Page) -> dict[str, str]:

@@ -10,7 +10,8 @@ from nanny_ops.control.findings import tracking
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import PASSWORD, STRANGER, Server, email, enrol_by, make_server, sign_in
 from tests.support import run_tasks
-from tests.support.console import PAGES, PHONE, SCREENSHOTS, WIDE, OpenConsole, check_page, crawl, fits, violations
+from tests.support.console import PHONE, SCREENSHOTS, WIDE, OpenConsole, check_page, crawl, fits, violations
+from tests.support.console_pages import PAGES
 from tests.support.console_site import HOSTILE, MARKUP, Reporter
 
 #: Pages that the test of hostile texts has no object for, and those that show no such text.

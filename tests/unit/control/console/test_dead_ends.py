@@ -11,7 +11,7 @@ from nanny_ops.control.console.directory import LISTINGS
 from nanny_ops.control.db.tables.core import users
 from tests.fakes.troubled_fleet import TroubledFleet
 from tests.support import careful
-from tests.support.console import PAGES, route_of
+from tests.support.console_pages import PAGES, route_of
 from tests.support.operator_client import place_patch, sign_in_as, submit
 from tests.support.routers import CONSOLE_ROUTES
 from tests.unit.control.downgrades.site import Node
