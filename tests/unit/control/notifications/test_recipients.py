@@ -63,8 +63,8 @@ async def test_a_refused_recipient_neither_repeats_nor_blocks_the_mails_of_the_o
     assert all(f"{BAD} (status 550)" in text for text in mailbox.texts)
     assert [(one.status, one.accepted, one.refused) for one in log(site)] == [("failed", [GOOD], [BAD])] * 2
     assert problems(site) == [f"Notification hook does not reach {BAD}"]
-    (advice,) = site.database.read_now(lambda tx: [one.advice for one in destinations.find(tx, TEAM, site.now)])
-    assert f"--mail {GOOD},ADDRESS --server" in str(advice)
+    (advice,) = site.database.read_now(lambda tx: [str(one.advice) for one in destinations.find(tx, TEAM, site.now)])
+    assert f"--mail {GOOD},ADDRESS --server" in advice
     assert advice.endswith("in place of ADDRESS. Then run 'nanny-ops notification retry hook'.")
 
     mailbox.refusals.clear()
