@@ -51,7 +51,7 @@ class CveRecord:
     #: The order that installed the fix; with ``installed_outside``, the order that only found it installed.
     order_id: str
     installed_outside: bool
-    #: Why it is still open, or who accepted it and why.
+    #: Whether a fix was undone; why it is still open, or who accepted it and why.
     note: str
     target_id: str
     team: str
@@ -61,6 +61,8 @@ class CveRecord:
     met_deadline: bool | None = None
     #: Whether the guest was excluded; the vulnerability then has no deadline, and is in no time to fix.
     excluded: bool = False
+    #: When it last returned after a fix, such as by a rollback. The times of the fix are those of a later fix.
+    undone_at: str | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

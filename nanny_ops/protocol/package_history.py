@@ -7,7 +7,7 @@ from dataclasses import dataclass
 class PackageHistoryRow:
     """One change of one package. The fields are the columns of the export; names are those at the time."""
 
-    #: When the package manager ended, or the rollback. With ``changed_after``: when the change was noticed.
+    #: When the step ended that made the change. With ``changed_after``: when the change was noticed.
     time: str
     #: The name of the guest or host; then ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``.
     name: str

@@ -109,8 +109,12 @@ def _open(records: Iterable[CveRecord]) -> list[ReportItem]:
             place=f"{first.package}, {'exploited' if first.exploited else first.severity}",
             status=STATUS_WORDS[first.status],
             tone="bad" if first.status == "overdue" else "warn",
-            lines=[f"Affects {first_of(sorted({one.name for one in (first, *others)}), NAMED)}"],
+            lines=[f"Affects {first_of(sorted(set(map(_name, (first, *others)))), NAMED)}"],
             path=f"/console/cves/{first.cve}",
         )
         for first, *others in groups.values()
     ]
+
+
+def _name(record: CveRecord) -> str:
+    return f"{record.name} (fix undone)" if record.undone_at else record.name

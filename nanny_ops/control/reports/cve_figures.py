@@ -2,7 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
-from datetime import date, timedelta
+from datetime import UTC, date, datetime, timedelta
 from itertools import accumulate
 from statistics import median
 
@@ -13,6 +13,8 @@ from nanny_ops.protocol.cve_report import ALL, CveRecord, TimeToFix
 CLASSES = (EXPLOITED, *reversed(totals.RANKS))
 #: A quarter has a value for each day.
 MAX_DAYS = 92
+#: When a vulnerability appeared or returned, and when it was closed, unless that was after the period.
+Span = tuple[datetime, datetime | None]
 
 
 def time_to_fix(records: Iterable[CveRecord]) -> list[TimeToFix]:
@@ -39,17 +41,17 @@ def _of_class(name: str, records: Sequence[CveRecord]) -> TimeToFix:
     )
 
 
-def open_by_day(records: Iterable[CveRecord], first: date, last: date) -> dict[str, int]:
-    """Count the vulnerabilities in scope that were open at the end of each day, or of every nth up to the last."""
+def open_by_day(spans: Iterable[Span], first: date, last: date) -> dict[str, int]:
+    """Count the vulnerabilities that were open at the end of each day, or of every nth up to the last."""
     if last < first:
         return {}
     length = (last - first).days
     step = length // MAX_DAYS + 1
     days = [last - timedelta(days=before) for before in reversed(range(0, length + 1, step))]
     changes = [0] * len(days)
-    for one in records:
-        for at, change in ((one.first_seen_at, 1), (one.closed_at, -1)):
-            if at and not one.excluded:
-                later_days = (last - date.fromisoformat(at[:10])).days // step
+    for opened_at, closed_at in spans:
+        for at, change in ((opened_at, 1), (closed_at, -1)):
+            if at:
+                later_days = (last - at.astimezone(UTC).date()).days // step
                 changes[max(0, len(days) - 1 - later_days)] += change
     return dict(zip(map(date.isoformat, days), accumulate(changes), strict=True))

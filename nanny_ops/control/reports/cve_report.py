@@ -4,10 +4,11 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from itertools import pairwise
 from typing import cast, get_args
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import audit_store, team_store
+from nanny_ops.control.accounts.store import audit_store, team_store, user_store
 from nanny_ops.control.advisories import deadline, totals
 from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.store import acceptance_store, history_store
@@ -58,6 +59,9 @@ class _Context:
     def within(self, at: datetime | None) -> datetime | None:
         return at if at and at < self.until else None
 
+    def end_of(self, vuln: Exposure) -> datetime:
+        return self.within(vuln.closed_at) or self.until - timedelta.resolution
+
     def acceptance(self, vuln: Exposure, at: datetime) -> Acceptance | None:
         for row in self.acceptances.get((vuln.team_id, vuln.cve), ()):
             if row.target_id in ("", vuln.target_id) and row.created_at <= at < (row.removed_at or row.until):
@@ -74,20 +78,21 @@ def build(
     tx: Tx, person: Person, settings: Settings, period: Period, now: datetime, cve: str = "", target_id: str = ""
 ) -> CveReport:
     """Return the report of a person's teams, or of one CVE or target in them. Raises NotFound for the target."""
-    vulns = history_store.open_between(tx, person.teams, *period, cve=cve, target_id=target_id)
-    vulns = [one for one in vulns if totals.is_urgent(one.severity, exploited=one.exploited, has_fix=_has_fix(one))]
-    targets = [row for row in advisory_query.targets(tx, person, None) if target_id in ("", row.id)]
+    histories = _histories(history_store.open_between(tx, person.teams, *period, cve=cve, target_id=target_id))
+    vulns = [history[-1] for history in histories]
+    known = advisory_query.targets(tx, person, None)
+    targets = [row for row in known if target_id in ("", row.id)]
     if target_id and not (targets or vulns):
         raise NotFound(f"There is no guest or agent '{target_id[:64]}' with records in this period.")
     context = _context(tx, person, settings, period, now, vulns)
-    records = sorted((_record(vuln, context) for vuln in vulns), key=_urgency)
+    records = sorted((_record(history, context) for history in histories), key=_urgency)
     in_scope = [row for row in targets if row.id not in context.exclusions]
     unsupported = left_alone.of_guests(tx, [row.id for row in in_scope])
     teams, excluded = context.teams, _excluded(targets, records, context)
     gaps = list(_gaps(tx, in_scope, unsupported, teams, now))
     first = history_store.first_seen(tx, person.teams)
     warnings = [
-        *advisory_query.coverage(tx, person, now, context.exclusions).warnings,
+        *advisory_query.coverage(tx, person, now, {row.id for row in known} - {row.id for row in in_scope}).warnings,
         *_warnings(tx, person, cve, len(unsupported), now),
         *_missing_times(settings, period, first, now),
     ]
@@ -110,11 +115,23 @@ def build(
         ],
         audit_hash=newest[0].hash if newest else "",
         time_to_fix=cve_figures.time_to_fix(records),
-        open_by_day=_open_by_day(records, settings, period, first, now),
+        open_by_day=_open_by_day(_spans(histories, context), settings, period, first, now),
         excluded=len(excluded),
         excluded_counts=_count(one for one in records if one.excluded),
     )
     return CveReport(summary=summary, records=records, gaps=gaps, excluded=excluded)
+
+
+def _histories(exposures: Iterable[Exposure]) -> list[list[Exposure]]:
+    """Return the exposures of each vulnerability that the report lists; one that has returned has several."""
+    found = defaultdict[tuple[str, ...], list[Exposure]](list)
+    for one in exposures:
+        found[one.target_id, one.name, one.cve, one.package].append(one)
+    return [history for history in found.values() if _is_listed(history[-1])]
+
+
+def _is_listed(vuln: Exposure) -> bool:
+    return totals.is_urgent(vuln.severity, exploited=vuln.exploited, has_fix=vuln.fixable_at is not None)
 
 
 def _context(
@@ -130,28 +147,38 @@ def _context(
         acceptances=acceptances,
         idle_orders=history_store.without_changes(tx, {one.order_id for one in vulns}),
         teams={key: name for key, name in team_store.names(tx).items() if key in person.teams},
-        exclusions=left_alone.exclusions(tx, person.teams, now),
+        exclusions=_with_emails(tx, left_alone.exclusions(tx, person.teams, now)),
     )
 
 
+def _with_emails(tx: Tx, exclusions: Mapping[str, Exclusion]) -> dict[str, Exclusion]:
+    emails = user_store.emails(tx, {one.created_by for one in exclusions.values()})
+    return {key: replace(one, created_by=emails.get(one.created_by, one.created_by)) for key, one in exclusions.items()}
+
+
+def _spans(histories: Iterable[Sequence[Exposure]], context: _Context) -> Iterator[cve_figures.Span]:
+    for history in histories:
+        if not context.is_excluded(history[-1], context.end_of(history[-1])):
+            yield from ((one.first_seen_at, context.within(one.closed_at)) for one in history)
+
+
 def _open_by_day(
-    records: Sequence[CveRecord], settings: Settings, period: Period, first: datetime | None, now: datetime
+    spans: Iterable[cve_figures.Span], settings: Settings, period: Period, first: datetime | None, now: datetime
 ) -> dict[str, int]:
     """Leave out the days before the first record and those with deleted records, since their number is unknown."""
     if first is None:
         return {}
     kept_since = now - timedelta(days=days) if (days := settings.operation_retention_days) else first
     start, end = max(period.since, first, kept_since), period.until - timedelta.resolution
-    return cve_figures.open_by_day(records, start.astimezone(UTC).date(), end.astimezone(UTC).date())
+    return cve_figures.open_by_day(spans, start.astimezone(UTC).date(), end.astimezone(UTC).date())
 
 
-def _has_fix(vuln: Exposure) -> bool:
-    return vuln.fixable_at is not None
-
-
-def _record(vuln: Exposure, context: _Context) -> CveRecord:
+def _record(history: Sequence[Exposure], context: _Context) -> CveRecord:
+    """Return a vulnerability as its last exposure ended; that has the ``fixable_at`` of the first."""
+    vuln = history[-1]
+    undone = max((later.first_seen_at for one, later in pairwise(history) if one.closed_as in FIXED), default=None)
     closed, installed, fixable = map(context.within, (vuln.closed_at, vuln.installed_at, vuln.fixable_at))
-    end = closed or context.until - timedelta.resolution
+    end = context.end_of(vuln)
     accepted, is_excluded = context.acceptance(vuln, end), context.is_excluded(vuln, end)
     due = deadline.due_at(vuln, context.days) if fixable and not is_excluded else None
     is_late, closed_as = due is not None and due < end and not accepted, vuln.closed_as if closed else ""
@@ -166,6 +193,8 @@ def _record(vuln: Exposure, context: _Context) -> CveRecord:
     if accepted:
         days = f"{accepted.created_at.date()} until {accepted.until.date()}"
         note = f"Accepted by {accepted.created_by} on {days}: {accepted.reason}"
+    if undone:
+        note = f"A fix was undone on {undone.date()}. {note}".strip()
     return CveRecord(
         cve=vuln.cve,
         status=status,
@@ -176,7 +205,7 @@ def _record(vuln: Exposure, context: _Context) -> CveRecord:
         package=vuln.package,
         version=vuln.version,
         fixed_version=vuln.fixed_version if fixable else "",
-        first_seen_at=stamp(vuln.first_seen_at),
+        first_seen_at=stamp(history[0].first_seen_at),
         fixable_at=stamp_optional(fixable),
         due_at=stamp_optional(due),
         installed_at=stamp_optional(installed),
@@ -191,6 +220,7 @@ def _record(vuln: Exposure, context: _Context) -> CveRecord:
         seconds_to_fix=max(0, int((end - fixable).total_seconds())) if fixable and closed_as in FIXED else None,
         met_deadline=_met_deadline(due, end, closed_as, is_late=is_late),
         excluded=is_excluded,
+        undone_at=stamp_optional(undone),
     )
 
 
@@ -262,6 +292,8 @@ def _verdict(records: Sequence[CveRecord], total: int, gaps: Sequence[CveGap], e
         if parts
         else "No vulnerability was recorded."
     )
+    if undone := sum(one.undone_at is not None for one in records):
+        vulns += f" A fix was undone for {counted(undone, 'vulnerability', 'vulnerabilities')}."
     numbers = Counter(gap.coverage for gap in gaps)
     rest = {
         "unknown": numbers["unknown"],

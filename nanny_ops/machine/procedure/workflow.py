@@ -64,6 +64,7 @@ from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.updaters import step as updater_step
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe, packages_or_none
 from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.progress import ROLLBACK
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, MAX_PATHS, PatchReport
@@ -491,11 +492,11 @@ class Workflow:
         context = self.context
         automatic.show_first_failure(context)
         context.journal.note(rollback_cause=Failure(failure.outcome, failure.reason))
-        earlier = context.journal.ended("rollback")
+        earlier = context.journal.ended(ROLLBACK)
         if earlier is None or earlier.outcome not in ("ok", "failed"):
             dpkg_failure.record(context, _output(run_result))  # the rollback's end depends on it
-            context.attempt("rollback", lambda: rollback.roll_back(context))
-        back = context.journal.ended("rollback")
+            context.attempt(ROLLBACK, lambda: rollback.roll_back(context))
+        back = context.journal.ended(ROLLBACK)
         context.journal.note(rolled_back=bool(context.journal.facts.rolled_back))
         automatic.after_rollback(context)
         how = back.reason if back else "The result of the rollback could not be recorded."

@@ -15,6 +15,8 @@ SCRIPT, RUNNING = "script", "running"
 WATCH = "watch"
 #: The step that runs the updaters of applications.
 UPDATERS = "updaters"
+#: The steps in which a patch takes its changes back: the two rounds of an automatic downgrade, and the rollback.
+DOWNGRADE, DOWNGRADE_OTHERS, ROLLBACK = "downgrade", "downgrade-others", "rollback"
 #: The steps of a rehearsal, which come before the snapshot.
 CLONE_SCRIPT = "clone-script"
 REHEARSAL_STEPS = (

@@ -47,6 +47,13 @@ def get(tx: Tx, user_id: str) -> User | None:
     return _user(tx.connection.execute(BY_USER_ID, {"user": user_id}).first())
 
 
+def emails(tx: Tx, ids: Collection[str]) -> dict[str, str]:
+    """Return the e-mail addresses of those people who still have an account, by id."""
+    return {
+        row.id: row.email for row in tx.connection.execute(select(*users.c["id", "email"]).where(users.c.id.in_(ids)))
+    }
+
+
 def page(tx: Tx, teams: Collection[str] | None, limit: int, offset: int, email: str = "") -> tuple[list[User], int]:
     """Return a page of accounts in some teams by e-mail address, optionally only one, and the total number."""
     condition = _within(teams)

@@ -5,7 +5,7 @@ from datetime import datetime
 from itertools import starmap
 from typing import NamedTuple
 
-from sqlalchemy import exists, false, func, or_, select
+from sqlalchemy import exists, false, func, or_, select, tuple_
 
 from nanny_ops.control.advisories.store.exposure_store import Exposure
 from nanny_ops.control.db.database import Tx
@@ -16,6 +16,8 @@ from nanny_ops.control.fleet.store.inventory_store import chunks
 #: The key of the deadline for exploited vulnerabilities, beside those of severities.
 EXPLOITED = "exploited"
 _ROW, _ACCEPTED = exposures.c, cve_acceptances.c
+#: One vulnerability. The name tells a guest from a deleted one whose VMID, and so whose id, it has got.
+_KEY = (_ROW.target_id, _ROW.name, _ROW.cve, _ROW.package)
 
 
 class Overdue(NamedTuple):
@@ -47,20 +49,20 @@ def overdue(
 
 
 def open_between(tx: Tx, teams: Collection[str], since: datetime, until: datetime, **equal: str) -> list[Exposure]:
-    """Return the CVEs that were open at some time of a period; ``equal`` has values of columns, empty for any."""
+    """Return the exposures of the vulnerabilities that were open in a period, also earlier ones, oldest first.
+
+    ``equal`` has values of columns, empty for any.
+    """
     query = select(exposures).filter_by(**{name: value for name, value in equal.items() if value})
     query = query.where(_ROW.team_id.in_(teams), _ROW.first_seen_at < until)
-    query = query.where(_ROW.closed_at.is_(None) | (_ROW.closed_at >= since))
-    return list(starmap(Exposure, tx.connection.execute(query)))
+    in_period = query.where(_ROW.closed_at.is_(None) | (_ROW.closed_at >= since))
+    query = query.where(tuple_(*_KEY).in_(in_period.with_only_columns(*_KEY).correlate(None)))
+    return list(starmap(Exposure, tx.connection.execute(query.order_by(_ROW.first_seen_at, _ROW.seq))))
 
 
 def first_fixable(tx: Tx, target_ids: Collection[str]) -> dict[tuple[str, ...], datetime]:
-    """Return when the fixes of closed vulnerabilities were first known, by target's id, target's name, CVE and package.
-
-    The name tells a guest from a deleted one whose VMID, and so whose id, it has got.
-    """
-    key = (_ROW.target_id, _ROW.name, _ROW.cve, _ROW.package)
-    query = select(*key, func.min(_ROW.fixable_at)).where(_ROW.target_id.in_(target_ids)).group_by(*key)
+    """Return when the fixes of closed vulnerabilities were first known, by target's id and name, CVE and package."""
+    query = select(*_KEY, func.min(_ROW.fixable_at)).where(_ROW.target_id.in_(target_ids)).group_by(*_KEY)
     query = query.where(_ROW.closed_at.is_not(None), _ROW.fixable_at.is_not(None))
     return {tuple(row[:-1]): row[-1] for row in tx.connection.execute(query)}
 

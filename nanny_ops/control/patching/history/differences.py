@@ -8,6 +8,7 @@ from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.patching.store.package_history_store import Change
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.updater import PREFIX
 
 #: The installed versions of each package; rpm has several of a kernel.
 Versions = Mapping[str, frozenset[str]]
@@ -47,6 +48,7 @@ def of_task(listed: Sequence[PackageChange], report: PatchReport | None, source:
         else _change(one.name, one.old_version, one.version, one.action, source)
         for one in listed
     ]
+    changes += _of_applications(report, source) if report else []
     if report is not None and report.rolled_back:
         return [*changes, *reversal(changes)]
     if report is None or source is not Source.PATCH:
@@ -58,6 +60,16 @@ def of_task(listed: Sequence[PackageChange], report: PatchReport | None, source:
         for one in update.packages
     ]
     return [*changes, *tried, *(_undone(one, Source.AUTOMATIC_DOWNGRADE) for one in tried)]
+
+
+def _of_applications(report: PatchReport, source: Source) -> list[Change]:
+    """Return the new versions of applications; an updater that has failed may have installed one too."""
+    return [
+        # An empty version would mean that the application is not installed.
+        Change(f"{PREFIX}{one.name}", one.old_version or "unknown", one.version or "unknown", "upgrade", source)
+        for one in report.updater_results
+        if not one.why or (one.has_run and one.old_version and one.version not in ("", one.old_version))
+    ]
 
 
 def net(changes: Iterable[Change]) -> list[Change]:

@@ -6,6 +6,7 @@ Decisions use ``recorded_at`` and ``changed_after``, by the control plane's cloc
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from itertools import groupby
 from typing import Any
 
 from nanny_ops.control.accounts.store import user_store
@@ -22,10 +23,11 @@ from nanny_ops.control.patching.history.differences import Source
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_history_store, package_store
 from nanny_ops.control.patching.store.package_history_store import Change, Reading
-from nanny_ops.protocol.logic.progress import SCRIPT
+from nanny_ops.protocol.logic.progress import DOWNGRADE, DOWNGRADE_OTHERS, ROLLBACK, SCRIPT, UPDATERS
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.updater import PREFIX
 
 _NO_TASK = dict.fromkeys(("task", "outcome", "run", "run_name", "requester", "approver"), "")
 
@@ -43,15 +45,16 @@ class _Recorder:
         self.target_id = guest.id if guest else order.guest_id or unlisted
         self.reading = package_history_store.reading_of(tx, self.target_id)
 
-    def add_own(self, changes: Sequence[Change], time: datetime) -> None:
-        """Write what the task has changed."""
+    def add_own(self, changes: Sequence[Change], report: PatchReport | None = None) -> None:
+        """Write what the task has changed, each change with the end of the step that has made it."""
         if not changes:
             return
         order, user = self.order, user_store.get(self.tx, self.order.created_by)
         run_name, approvers = package_history_store.name_and_approvers(self.tx, order.parent_id or "")
         task = {"task": order.id, "outcome": order.outcome or "", "run": order.parent_id or "", "run_name": run_name}
         people = {"requester": user.email if user else order.created_by, "approver": ", ".join(approvers)}
-        self._add(changes, time=time, changed_after=None, **task, **people)
+        for steps, some in groupby(changes, _steps_of):
+            self._add(list(some), time=_end_of(steps, report, self.ended_at), changed_after=None, **task, **people)
 
     def add_noticed(self, changes: Sequence[Change], time: datetime) -> None:
         """Write what the task has only found changed; the last check knows which versions were security updates."""
@@ -96,17 +99,17 @@ class _Recorder:
 def after_patch(tx: Tx, order: StoredOrder, listed: Sequence[PackageChange], report: PatchReport | None) -> None:
     """Record an ended patch or check; its reading is stored already, and its target's pending updates are not yet."""
     recorder = _Recorder(tx, order)
-    own, time = own_changes(order, listed, report), _script_end(report, recorder.ended_at)
+    own = own_changes(order, listed, report)
     is_doubtful = order.spec.mode == "apply" and order.outcome in status_update.UNLISTED
     set_id = _read_set(tx, order, report)
     is_late = recorder.reading is not None and (order.started_at or recorder.ended_at) < recorder.reading.read_at
     if set_id is None or is_late:
-        recorder.add_own(own, time)
+        recorder.add_own(own, report)
         recorder.expect([] if is_late else own, is_doubtful=is_doubtful)
         return
     earlier, later = recorder.compare(set_id, own, is_doubtful=is_doubtful)
-    recorder.add_noticed(earlier, time)
-    recorder.add_own(own, time)
+    recorder.add_noticed(earlier, _end_of((SCRIPT,), report, recorder.ended_at))
+    recorder.add_own(own, report)
     recorder.add_noticed(later, recorder.ended_at)
     reading = Reading(recorder.target_id, order.team_id, order.agent_id, set_id, recorder.ended_at)
     package_history_store.put_reading(tx, reading)
@@ -117,8 +120,7 @@ def after_earlier_patch(
 ) -> None:
     """Record a stored patch, whose reading is no longer known."""
     if own := own_changes(order, listed, report):
-        recorder = _Recorder(tx, order)
-        recorder.add_own(own, _script_end(report, recorder.ended_at))
+        _Recorder(tx, order).add_own(own, report)
 
 
 def after_rollback(tx: Tx, order: StoredOrder, snapshot: str, *, is_done: bool) -> None:
@@ -129,7 +131,7 @@ def after_rollback(tx: Tx, order: StoredOrder, snapshot: str, *, is_done: bool) 
     undone = differences.reversal(made)
     if recorder.reading is not None and (found := package_set_store.get(tx, recorder.reading.set_id)):
         undone = [differences.with_direction(one, found.manager) for one in undone]
-    recorder.add_own(undone, recorder.ended_at)
+    recorder.add_own(undone)
     recorder.expect(undone, is_doubtful=since is None)
 
 
@@ -158,9 +160,18 @@ def _read_set(tx: Tx, order: StoredOrder, report: PatchReport | None) -> str | N
     return found.set_id if found else None
 
 
-def _script_end(report: PatchReport | None, ended_at: datetime) -> datetime:
-    """Return when the script of a task ended; the health check may take long, and the result may come days later."""
-    for step in report.steps if report else ():
-        if step.name == SCRIPT and (started_at := parse_reported(step.started_at)) and started_at <= ended_at:
+def _steps_of(change: Change) -> tuple[str, ...]:
+    """Return the steps that may have made a change; a task that only downgrades does so in its script."""
+    if change.source == Source.ROLLBACK:
+        return (ROLLBACK,)
+    if change.source == Source.AUTOMATIC_DOWNGRADE:
+        return SCRIPT, DOWNGRADE, DOWNGRADE_OTHERS
+    return (UPDATERS,) if change.package.startswith(PREFIX) else (SCRIPT,)
+
+
+def _end_of(steps: Sequence[str], report: PatchReport | None, ended_at: datetime) -> datetime:
+    """Return when the last of some steps ended; later steps may take long, and the result may come days later."""
+    for step in reversed(report.steps) if report else ():
+        if step.name in steps and (started_at := parse_reported(step.started_at)) and started_at <= ended_at:
             return started_at + min(timedelta(milliseconds=step.duration_ms), ended_at - started_at)
     return ended_at

@@ -31,6 +31,7 @@ from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.agents.restart import DATABASE
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic import health
+from nanny_ops.protocol.logic.progress import DOWNGRADE, DOWNGRADE_OTHERS, ROLLBACK
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.outside_state import MAX_NAMED
@@ -38,7 +39,7 @@ from nanny_ops.protocol.patch_report import MAX_STEPS, RemainingPackage, Suspect
 from nanny_ops.protocol.remedies import Reason, Remedies, Remedy
 
 KEEP, REINSTALL = "keep-state", "reinstall"
-ROUNDS = {Remedy.DOWNGRADE_SUSPECTS: "downgrade", Remedy.DOWNGRADE_OTHERS: "downgrade-others"}
+ROUNDS = {Remedy.DOWNGRADE_SUSPECTS: DOWNGRADE, Remedy.DOWNGRADE_OTHERS: DOWNGRADE_OTHERS}
 #: The options of the patch that its downgrade gets too.
 _PASSED_ON = ("--restart-except=", "--lock-timeout=", "--inventory=")
 #: A run that is partial has installed all, and a service has not started again.
@@ -90,7 +91,7 @@ def adopt(context: JobContext) -> bool:
 def show_first_failure(context: JobContext) -> None:
     """Put the check of the patch back in place of those of its downgrades; a rollback is compared with that."""
     first = _first(context)
-    if context.journal.facts.downgrade_runs and not context.journal.begun("rollback"):
+    if context.journal.facts.downgrade_runs and not context.journal.begun(ROLLBACK):
         context.remember(evidence=first.evidence, suspects=first.suspects)
         if first.watch is not None:
             context.remember(watch_after=first.watch, changes_after=first.changes)

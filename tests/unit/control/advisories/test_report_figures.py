@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 import pytest
+from fastapi.testclient import TestClient
 
 from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.advisories.store.exposure_store import Exposure
@@ -15,13 +16,13 @@ from nanny_ops.control.db.tables.advisory import exposures
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.control.reports import cve_chart, cve_file, period
+from nanny_ops.control.reports import cve_chart, cve_file, cve_report, period
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.cve_report import TimeToFix
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes import advisory_feeds as feeds
-from tests.unit.control.advisories.site import TEAM, A, CveSite, package
+from tests.unit.control.advisories.site import OPERATOR, TEAM, A, CveSite, package
 from tests.unit.control.advisories.test_history import NEW, OLD, accept
 from tests.unit.control.advisories.test_report import DAY, HOLES, exposed, report
 
@@ -48,6 +49,20 @@ CASE = [
     ("g100", "low", False, 1, 31, "fixed"),                 # 30, no deadline
     ("g101", "high", False, 1, None, ""),                   # excluded on the 10th: does not count
     ("g101", "high", False, 1, 5, "fixed"),                 # 4, met; before the exclusion
+]
+#: Fixes that were undone: the number of the CVE, and the day on which it returned.
+UNDONE = [
+    (20, None, ("g100", "critical", False, 1, 2, "fixed")),
+    (20, 4, ("g100", "critical", False, 1, None, "")),          # open again, missed on the 15th
+    (21, None, ("g100", "critical", False, 1, 2, "fixed")),
+    (21, 3, ("g100", "critical", False, 1, 4, "fixed")),
+    (21, 6, ("g100", "critical", False, 1, 9, "fixed")),        # 8, met; the third fix counts
+    (22, None, ("g100", "critical", False, -9, -8, "fixed")),
+    (22, 5, ("g100", "critical", False, -9, 7, "fixed")),       # 16, missed; the first fix was before the period
+    (23, None, ("g100", "critical", False, 1, 4, "fixed")),     # 3, met
+    (23, 35, ("g100", "critical", False, 1, None, "")),         # undone after the period
+    (24, None, ("g100", "critical", False, 1, 2, "withdrawn")),
+    (24, 3, ("g100", "critical", False, 1, 6, "fixed")),        # 5, met; it returned, but no fix was undone
 ]
 # fmt: on
 
@@ -101,6 +116,32 @@ def test_figures_match_a_case_that_was_calculated_by_hand(site: CveSite) -> None
     assert chart
     assert (chart.ticks, chart.line[:30]) == ([10, 5, 0], "M0,20.0V20.0H3.23V10.0H6.45V10")
     assert chart.text.endswith("8 on 2026-12-01, and 4 on 2026-12-31. The chart peaks at 9 on 2026-12-02.")
+
+
+def test_a_vulnerability_whose_fix_was_undone_counts_once(site: CveSite) -> None:
+    vulns = [(exposure(site, number, row), back) for number, back, row in UNDONE]
+    vulns = [(replace(one, first_seen_at=noon(back)) if back else one, back) for one, back in vulns]
+    store(site, [replace(one, seq=seq) for seq, (one, _) in enumerate(vulns, 1)])
+    site.now = noon(40)
+    found = report(site, *DECEMBER)
+    assert found.summary.verdict.startswith(
+        "5 vulnerabilities: 1 overdue, 1 closed late, 3 fixed. A fix was undone for 3 vulnerabilities."
+    )
+    assert [astuple(row) for row in found.summary.time_to_fix] == [("critical", 4, 6.5 * D, 16 * D, 1, 3, 2)]
+    assert list(found.summary.open_by_day.values()) == [4, 1, 3, 2, 3, 3, 2, 2] + [1] * 23
+    assert {one.cve[-2:]: (one.first_seen_at, one.undone_at) for one in found.records} == {
+        "20": (stamp(noon(1)), stamp(noon(4))),
+        "21": (stamp(noon(1)), stamp(noon(6))),
+        "22": (stamp(noon(-9)), stamp(noon(5))),
+        "23": (stamp(noon(1)), None),
+        "24": (stamp(noon(1)), None),
+    }
+    for content in (cve_file.as_html(found), cve_file.as_csv(found)):
+        assert b"A fix was undone on 2026-12-04." in content
+    target = notification_store.Target("n1", TEAM, "audit", "apprise", rules=["cves-monthly"], enabled=True)
+    due = cve_message.Due(target, "cves-monthly", period.last_month(site.now))
+    mail = site.database.read_now(lambda tx: cve_message.compose(tx, due, Settings(), site.now))
+    assert "Affects g100 (fix undone)" in mail.body
 
 
 def naive_figures(vulns: list[Exposure], since: datetime, until: datetime) -> tuple[Any, ...]:
@@ -226,3 +267,24 @@ def test_an_excluded_guest_without_data_causes_no_warning(exposed: CveSite) -> N
     found = report(exposed)
     assert "The state of 1 host or guest is unknown." in found.summary.warnings
     assert [guest.reason for guest in found.excluded] == ["Excluded by the tag no-patch in Proxmox VE."]
+
+
+def test_the_report_of_one_guest_warns_only_about_that_guest(exposed: CveSite) -> None:
+    def warnings(name: str) -> str:
+        days, key = period.parse(*DECEMBER, exposed.now), exposed.ids[name]
+        found = exposed.database.read_now(
+            lambda tx: cve_report.build(tx, OPERATOR, Settings(), days, exposed.now, target_id=key)
+        )
+        return " ".join(found.summary.warnings)
+
+    exposed.now += 30 * DAY  # the feed of g100's release becomes stale
+    assert ("The state of" in warnings("g100"), "debian" in warnings("g100").lower()) == (False, True)
+    assert "The state of 1 host or guest is unknown." in warnings("g200")
+
+
+def test_an_exclusion_names_the_email_address_of_its_author(fleet: TestClient) -> None:
+    assert fleet.put("/api/proxmox/guests/guest-100/exclusion", json={"reason": "Frozen"}).is_success
+    (guest,) = fleet.get("/api/cve-report").json()["excluded"]
+    email = guest["exclusion"]["created_by"]
+    assert "@" in email
+    assert f"Excluded by {email} on" in fleet.get("/api/cve-report?format=csv").text

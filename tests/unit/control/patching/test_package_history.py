@@ -11,6 +11,7 @@ from typing import Any
 import httpx
 import pytest
 from alembic import command
+from fastapi import FastAPI
 from fastapi.testclient import TestClient
 from sqlalchemy import select, update
 from typer.testing import CliRunner
@@ -23,15 +24,19 @@ from nanny_ops.control.db.tables.package import package_history
 from nanny_ops.control.db.tables.rollout import rollouts
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.migrations import steps
+from nanny_ops.control.patching.api import history as history_api
 from nanny_ops.control.patching.history import differences, recording
 from nanny_ops.control.patching.history import export as history_export
 from nanny_ops.control.patching.history.differences import Source
 from nanny_ops.control.patching.store import package_history_store
 from nanny_ops.control.patching.store.package_history_store import Change
 from nanny_ops.errors import DatabaseUnreachable, SettingsError, Unreachable
+from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.patch_report import PatchReport, Step
+from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.updater import UpdaterResult
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch, sign_in_as
@@ -159,6 +164,59 @@ def test_the_order_decides_the_source_and_dry_runs_and_clones_have_no_rows(packa
     for terms, sources in cases:
         found = recording.own_changes(replace(patch, request=patch.request | terms), listed, None)
         assert [one.source for one in found] == sources
+
+
+@pytest.mark.parametrize("is_rolled_back", [True, False])
+def test_packages_and_applications_have_the_time_of_their_step(packaged: PackagedFleet, is_rolled_back: bool) -> None:
+    packaged.publish("app")
+    packaged.order("only")
+    start = packaged.jobs[-1].order.created_at
+    order = replace(packaged.jobs[-1].order, finished_at=start + timedelta(hours=1))
+    names = ["script", "updaters", "probe", "downgrade", "downgrade-others", "rollback" if is_rolled_back else "watch"]
+    report = PatchReport(
+        steps=[
+            Step(name=name, started_at=stamp(start + timedelta(minutes=number)), duration_ms=60_000)
+            for number, name in enumerate(names)
+        ],
+        updater_results=[
+            UpdaterResult(name="mail", old_version="1.0", version="1.1", has_run=True),
+            UpdaterResult(name="shop", why="failed", old_version="3", version="4", has_run=True),
+            UpdaterResult(name="blog", why="failed", old_version="3", has_run=True),
+            UpdaterResult(name="wiki", why="same_version", old_version="5", version="5", has_run=True),
+        ],
+        rolled_back=is_rolled_back,
+    )
+    if not is_rolled_back:
+        update = RecentUpdate(source="lib", packages=[ReplacedPackage(name="lib", old_version="7", version="8")])
+        report = replace(report, downgraded=[update])
+    before, listed = len(stored(packaged.database)), [PackageChange(name="app", old_version="1", version="2")]
+    packaged.database.write_now(lambda tx: recording.after_patch(tx, order, listed, report))
+    rows = stored(packaged.database, "time", "package", "old_version", "new_version", "source")[before:]
+    undone = (
+        [
+            (6, "app", "2", "1", "rollback"),
+            (6, "app:mail", "1.1", "1.0", "rollback"),
+            (6, "app:shop", "4", "3", "rollback"),
+        ]
+        if is_rolled_back
+        else [(1, "lib", "7", "8", "patch"), (5, "lib", "8", "7", "automatic_downgrade")]
+    )
+    assert [(round((time - start).total_seconds() / 60), *rest) for time, *rest in rows] == [
+        (1, "app", "1", "2", "patch"),
+        (2, "app:mail", "1.0", "1.1", "patch"),
+        (2, "app:shop", "3", "4", "patch"),
+        *undone,
+    ]
+
+
+def test_the_manual_names_the_parameters_of_the_export() -> None:
+    app = FastAPI()
+    app.include_router(history_api.router)
+    parameters = app.openapi()["paths"]["/api/package-history/export"]["get"]["parameters"]
+    manual = (Path(__file__).parents[4] / "docs/audit.md").read_text()
+    assert {one["name"]: f"`{one['name']}`" in manual for one in parameters if one["in"] == "query"} == dict.fromkeys(
+        ("since", "until", "agent_id", "vmid", "outcome"), True
+    )
 
 
 def test_old_rows_are_deleted_and_the_last_reading_keeps_its_set(packaged: PackagedFleet) -> None:
