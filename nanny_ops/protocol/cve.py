@@ -28,6 +28,11 @@ Severity = Literal["negligible", "unrated", "low", "medium", "high", "critical"]
 Coverage = Literal["covered", "partial", "not_covered", "unknown"]
 #: What people see instead of ``not_affected`` for a target that was exposed. Released clients know no further state.
 FIXED = "fixed"
+#: What the lists and the report leave out.
+KERNEL_SCOPE = (
+    "A CVE in Proxmox's kernel is recorded only for the node, and only if it has a known fix and is exploited or rated "
+    "high or critical."
+)
 #: States in words.
 STATE_WORDS: dict[str, str] = {
     "fix_available": "fix available",

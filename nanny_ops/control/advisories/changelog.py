@@ -1,7 +1,7 @@
 """What the changelogs of Proxmox's kernels say about a CVE. They can prove a fix, but their silence proves nothing."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from nanny_ops.control.advisories import version as package_version
@@ -11,7 +11,8 @@ from nanny_ops.protocol.installed import KernelChangelog
 
 #: The package of the findings. It names no series, so that a record outlasts the change to another series.
 PACKAGE = "proxmox-kernel"
-UNREAD = "The changelogs of its kernels have not been read; run an update check with an agent of this release."
+UNREAD = "The changelogs of its kernels have not been read. Run an update check, and update its agent if it is old."
+_NEW_BOOT = "the kernel was booted after the last update check"
 
 
 class Answer(NamedTuple):
@@ -30,11 +31,28 @@ class Kernels:
 
     running: KernelChangelog
     every: Sequence[KernelChangelog]
+    #: Whether another kernel ran when the changelogs were read.
+    is_new_boot: bool = False
 
     @classmethod
-    def of(cls, every: Sequence[KernelChangelog]) -> "Kernels | None":
-        """Return None if none of the kernels runs."""
-        return next((cls(one, every) for one in every if one.is_running), None)
+    def of(cls, every: Sequence[KernelChangelog], release: str) -> "Kernels | None":
+        """Return the kernels of a check, now that ``release`` runs; None if that is not one of Proxmox's."""
+        same = [one for one in every if one.release == release]
+        if running := next((one for one in same if one.is_running), None):
+            return cls(running, every)
+        if not (every and release.endswith("-pve")):
+            return None
+        version = release.removesuffix("-pve")
+        unread = KernelChangelog(package=PACKAGE, version=version, release=release, unread=_NEW_BOOT)
+        booted = max(same, key=lambda one: one.is_installed, default=unread)
+        running = replace(booted, is_running=True)
+        # The boot of a newer kernel than the expected one shows that the default has changed.
+        others = [
+            replace(one, is_running=False, boots_next=one.boots_next and not _is_older(one, running))
+            for one in every
+            if one is not booted
+        ]
+        return cls(running, [running, *others], is_new_boot=True)
 
     def names(self, cve: str) -> bool:
         """Return whether any of the changelogs names a CVE."""
@@ -75,14 +93,18 @@ class Kernels:
 
     def _why_unknown(self, later: Sequence[KernelChangelog]) -> str:
         sentences = [
-            f"The changelog of the kernel {one.version} could not be read: {one.unread.removesuffix('.')}."
-            for one in self.every
-            if one.unread and (one.is_running or _is_older(self.running, one))
+            why_unread(one) for one in self.every if one.unread and (one.is_running or _is_older(self.running, one))
         ]
         if not self.running.unread:
             silent = f"The changelog of the running kernel {self.running.version} does not name it"
             sentences.insert(0, f"{silent}, which proves nothing.")
         return " ".join(sentences + ([f"The kernel {_newest(later).version} has the fix."] if later else []))
+
+
+def why_unread(kernel: KernelChangelog) -> str:
+    """Return a sentence on a changelog that could not be read."""
+    name = f"{'running ' if kernel.is_running else ''}kernel {kernel.version}"
+    return f"The changelog of the {name} could not be read: {kernel.unread.removesuffix('.')}."
 
 
 def _is_older(kernel: KernelChangelog, other: KernelChangelog) -> bool:

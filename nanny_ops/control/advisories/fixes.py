@@ -31,7 +31,7 @@ def of_target(tx: Tx, place: TargetId) -> list[Fix] | None:
     ``place`` is its scope and its key, as in ``PatchStatus``.
     """
     knowledge = matching.knowledge_of(tx)
-    installed = target.installed_on(patch_status_store.find(tx, *place)) if knowledge.releases else None
+    installed = target.installed_on(tx, place) if knowledge.releases else None
     if installed is None or (match := knowledge.match(tx, installed)) is None:
         return None
     return [
@@ -45,7 +45,7 @@ def of_target(tx: Tx, place: TargetId) -> list[Fix] | None:
 def reopened(tx: Tx, place: TargetId, older: Mapping[str, str]) -> list[matching.Finding]:
     """Return the vulnerabilities that older versions of some packages of dpkg would add; none without advisories."""
     knowledge = matching.knowledge_of(tx)
-    installed = target.installed_on(patch_status_store.find(tx, *place)) if knowledge.releases and older else None
+    installed = target.installed_on(tx, place) if knowledge.releases and older else None
     if installed is None or (match := knowledge.match(tx, installed)) is None:
         return []
     if (present := package_set_store.get(tx, installed.set_id)) is None:
@@ -66,7 +66,7 @@ def _in_version(package: InstalledPackage, version: str) -> InstalledPackage:
 
 def doubt(tx: Tx, place: TargetId, cve: str, now: datetime) -> str:
     """Return why a target that has no fix to install may still have a CVE, as the state on its page says it."""
-    knowledge, installed = matching.knowledge_of(tx), target.installed_on(patch_status_store.find(tx, *place))
+    knowledge, installed = matching.knowledge_of(tx), target.installed_on(tx, place)
     coverage, why = target.coverage_of(tx, installed, now)
     if installed is None or (match := knowledge.match(tx, installed)) is None:
         return f"It is unknown whether the target is exposed to {cve}. {why or target.NO_PACKAGES}"

@@ -105,7 +105,11 @@ def _settle_by_changelog(seen: Observation, old: Exposure, now: datetime) -> Exp
         return replace(old, state="unknown", note=changelog.UNREAD)
     answer, running = kernels.answer(old.cve), kernels.running
     if answer.state == "not_affected":
-        return _fixed(old, seen.installed)
+        fixed = _fixed(old, seen.installed)
+        if not kernels.is_new_boot:
+            return fixed
+        # The last check has seen the vulnerable kernel run, and perhaps not even the installation.
+        return replace(fixed if running.is_installed else replace(fixed, installed_at=now, order_id=""), closed_at=now)
     if answer.fixed_version:  # it has become a minor one
         return replace(old, closed_at=now, closed_as="withdrawn")
     if not running.unread and package_version.is_older("deb", running.version, old.fixed_version) is False:

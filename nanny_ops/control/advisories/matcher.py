@@ -120,9 +120,10 @@ class Matcher:
             row.coverage, row.why = target.coverage_of(tx, installed, now)
             if installed:
                 row.release, row.checked_at = matching.release_of(installed), installed.seen_at
-            elif found.kept and found.kept.is_set_back:
+            elif found.kept and found.kept.trouble and not found.kept.is_read:  # a rollback, or a failed first check
                 row.why = found.kept.trouble
-            row.basis = _digest(row, found.tags, found.kept and found.kept.body, shared[row.team_id])
+            kernel = installed and installed.kernel
+            row.basis = _digest(row, found.tags, found.kept and found.kept.body, kernel, shared[row.team_id])
             if before is None or before.basis != row.basis:
                 row.open, row.exploited = (before.open, before.exploited) if before else (0, 0)
                 due.append(_Due(found, before.basis if before else ""))
@@ -144,6 +145,8 @@ class Matcher:
             row.unfixed = match.unfixed
             if match.not_covered and row.coverage == "covered":
                 row.coverage, row.why = "partial", _why_partial(match)
+            if match.kernels and match.kernels.running.unread:
+                row.why = f"{changelog.why_unread(match.kernels.running)} {row.why}".strip()
             needs_restart = bool(kept.body.get("services") or kept.body.get("reboot_required"))
             findings = self._with_obstacles(tx, kept, match)
             place = (row.team_id, row.scope, row.name)

@@ -120,7 +120,7 @@ class Knowledge:
         unfixed = sorted({verdict.component.name for verdict in verdicts if verdict.unfixed})
         match = Match(verdicts, not_covered, " ".join(unfixed), unoffered)
         key = installed.kernels_id
-        kernels = Kernels.of(kernel_set_store.get(tx, [key]).get(key, ())) if key and installed.kernel else None
+        kernels = Kernels.of(kernel_set_store.get(tx, [key]).get(key, ()), installed.kernel) if key else None
         return self._with_kernels(tx, match, kernels) if kernels else match
 
     def _with_kernels(self, tx: Tx, match: Match, kernels: Kernels) -> Match:

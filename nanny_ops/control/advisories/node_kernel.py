@@ -15,7 +15,7 @@ from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.advisories.store.exposure_store import MatchedTarget
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import kernel_set_store, patch_status_store, selection_store
+from nanny_ops.control.fleet.store import kernel_set_store, selection_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.action import Action, Advice
@@ -32,12 +32,12 @@ class Machine(NamedTuple):
 
 
 def machines(tx: Tx, teams: Collection[str], now: datetime) -> list[Machine]:
-    """Return the machines whose kernels were read at a recent check, and have not been rebooted since."""
+    """Return the machines whose kernels were read at a recent check, and whose running kernel is known."""
 
     def read() -> list[Machine]:
         found = exposure_store.with_kernels(tx, teams, now - target.STALE)
-        sets = {key: Kernels.of(some) for key, some in kernel_set_store.get(tx, {key for _, key in found}).items()}
-        return [Machine(row, kernels) for row, key in found if (kernels := sets.get(key))]
+        sets = kernel_set_store.get(tx, {key for _, key, _ in found})
+        return [Machine(row, some) for row, key, release in found if (some := Kernels.of(sets.get(key, ()), release))]
 
     return tx.found(("Proxmox kernels", *teams), read)
 
@@ -50,9 +50,15 @@ def findings(tx: Tx, teams: Collection[str], cve: str, now: datetime) -> dict[st
     return {one.row.id: matching.kernel_finding(one.kernels, cve, facts) for one in found}
 
 
+def doubts(tx: Tx, teams: Collection[str], cve: str, now: datetime) -> dict[str, str]:
+    """Return why the changelogs do not answer for a CVE, by the id of each node or other machine that has them."""
+    unread = dict.fromkeys(selection_store.reporting(tx, teams).values(), changelog.UNREAD)
+    return unread | {one.row.id: one.kernels.answer(cve).note for one in machines(tx, teams, now)}
+
+
 def minor(tx: Tx, row: MatchedTarget) -> tuple[Finding, ...]:
     """Return the fixes that the running kernel of a target lacks, and that are not recorded."""
-    installed = target.installed_on(patch_status_store.find(tx, row.scope, row.target))
+    installed = target.installed_on(tx, TargetId(row.scope, row.target))
     match = matching.knowledge_of(tx).match(tx, installed) if installed and installed.kernels_id else None
     return match.minor if match else ()
 

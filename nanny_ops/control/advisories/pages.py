@@ -5,11 +5,12 @@ from typing import Annotated, Literal
 
 from fastapi import Query, Response
 
+from nanny_ops.control.advisories import changelog
 from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.api import cve as cve_api
 from nanny_ops.control.advisories.api import feed as feed_api
 from nanny_ops.control.advisories.api import report as cve_report_api
-from nanny_ops.control.console import directory
+from nanny_ops.control.console import buttons, directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.http.page import Paging
@@ -44,10 +45,13 @@ async def show_cve(
     """Show a CVE with its state on hosts and guests; by default without those that are not affected."""
     name = normalize(cve_id)
     cve, found = await visit.control.database.read(lambda tx: advisory_query.show(tx, visit.person, name, visit.now))
+    can_patch = any(one.state in {"fix_available", "not_running"} and one.package != changelog.PACKAGE for one in found)
+    maintenance = buttons.of(cve.actions[0]) if cve.actions else None
+    fix = buttons.Button("Fix this CVE", f"/console/cves/{name}/fix") if can_patch else maintenance
     found = [one for one in found if one.shown_state == state or not (state or one.shown_state == "not_affected")]
     listed = paging.of(found[paging.offset :][: paging.limit], len(found))
     until = (visit.now + timedelta(days=30)).date().isoformat()
-    return visit.render("cve.html", cve=cve, cve_id=name, listed=listed, state=state, until=until)
+    return visit.render("cve.html", cve=cve, cve_id=name, listed=listed, state=state, until=until, fix=fix)
 
 
 @router.get("/cve-targets")

@@ -19,6 +19,7 @@ from nanny_ops.control.advisories.store import acceptance_store, exposure_store,
 from nanny_ops.control.advisories.store.exposure_store import COUNTED, Exposure, MatchedTarget, Total, TotalFilter
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.cve import (
     FIXED,
@@ -70,6 +71,12 @@ def coverage(tx: Tx, person: Person, now: datetime, except_targets: Collection[s
     for name, sentence in sentences.items():
         if name in counts:
             warnings.append(sentence.format(counted(counts[name], "host or guest", "hosts and guests")))
+    machines = node_kernel.machines(tx, person.teams, now) if "partial" in counts else []
+    unread = sorted(row.name for row, kernels in machines if kernels.running.unread and row.id not in except_targets)
+    if unread:
+        warnings.append(
+            f"The changelog of the running kernel could not be read on {join_names(unread)}; its CVEs are unknown."
+        )
     return CveCoverage(targets=counts, warnings=warnings, left_alone=alone)
 
 
@@ -171,6 +178,7 @@ def show(tx: Tx, person: Person, cve: str, now: datetime) -> tuple[Cve, list[Cve
         facts = msgspec.structs.replace(facts, packages=(*facts.packages, changelog.PACKAGE))
     in_kernel: dict[str, Exposure | Finding] = dict(kernels)
     in_kernel |= {vuln.target_id: vuln for vuln in records if vuln.package == changelog.PACKAGE}
+    in_kernel |= {key: one for key, one in kernels.items() if one.state == "not_affected"}  # records follow later
     vulns += [(key, vuln) for key, vuln in in_kernel.items() if vuln.state != "not_affected"]
     vulns += [(vuln.target_id, vuln) for vuln in records if vuln.package != changelog.PACKAGE]
     vulns = [pair for pair in vulns if pair[0] in rows]
@@ -184,7 +192,9 @@ def show(tx: Tx, person: Person, cve: str, now: datetime) -> tuple[Cve, list[Cve
         for key, vuln in in_kernel.items()
         if key in rows
     }
-    _add_others(cve, facts, rows.values(), found, former, of_kernels)
+    may_be_kernel = not facts.packages or any(map(component.is_kernel, facts.packages))
+    doubts = node_kernel.doubts(tx, person.teams, cve, now) if may_be_kernel else {}
+    _add_others(cve, facts, rows.values(), found, former, of_kernels, doubts)
     advice = node_kernel.in_one(node_kernel.maintenance(tx, person.teams, [cve], now))
     counts = Counter(one.state for one in found.values())
     accepted = [row for row in acceptance_store.of_teams(tx, person.teams, now) if row.cve == cve]
@@ -299,10 +309,12 @@ def _add_others(
     found: dict[str, CveFinding],
     former: Mapping[tuple[str, str], Exposure],
     of_kernels: Mapping[str, CveFinding],
+    doubts: Mapping[str, str],
 ) -> None:
     """Add the targets without a finding; for a vulnerability in the kernel, a container gets the state of its node.
 
-    ``of_kernels`` has what the changelogs say, by the id of each machine that runs one of Proxmox's kernels.
+    ``of_kernels`` has what the changelogs say, by the id of each machine that runs one of Proxmox's kernels, and
+    ``doubts`` why they say nothing.
     """
     kernels = [component.is_kernel(name) for name in facts.packages]
     states: dict[tuple[str, ...], tuple[CveState, str]] = {}
@@ -318,6 +330,11 @@ def _add_others(
             own |= _fixed(vuln, own["note"])
         if kernel and (all(kernels) or own["state"] == "not_affected"):  # its kernel has the fix
             own = vars(kernel)
+        elif not kernel and (doubt := doubts.get(row.id)):
+            if any(kernels) and own["state"] == "not_covered":  # no feed is expected to cover a node's kernel
+                own = {"state": "unknown", "note": doubt}
+            elif not kernels and doubt != changelog.UNREAD:
+                own["note"] = f"{own['note']} {doubt}".strip()
         if any(kernels) and target_key.parse(row.target).is_container:
             node = of_kernels.get(row.host_id) or found.get(row.host_id)
             host = vars(node) if node else {"state": "unknown", "note": NO_AGENT}

@@ -32,7 +32,7 @@ from nanny_ops.protocol.patch_report import System
 STALE = timedelta(days=7)
 #: How long a busy feed may stay the same.
 QUIET = timedelta(days=30)
-NO_PACKAGES = "The installed packages are not known; run an update check with an agent of this release."
+NO_PACKAGES = "The installed packages are not known. Run an update check, and update the agent if it is old."
 NOT_MATCHED = "The installed packages have not been matched against advisories."
 
 
@@ -51,7 +51,9 @@ def of_teams(tx: Tx, teams: Collection[str]) -> list[Target]:
     """Return the hosts with an agent, and the guests that are not templates; their coverage is still unknown."""
     kept, hosts = patch_status_store.of_teams(tx, teams), selection_store.reporting(tx, teams)
     rows: list[tuple[MatchedTarget, tuple[str, ...]]] = []
+    kernels: dict[str, str] = {}
     for agent in agent_store.page(tx, teams, patch_status.MAX_ROWS, 0)[0]:
+        kernels[agent.id] = agent.kernel_version
         if agent.status != "revoked":
             place = TargetId(agent.cluster_pk or agent.id, host_key(agent.id))
             rows.append((_row(agent.id, agent.team_id, place, agent.hostname, agent.hostname), tuple(agent.tags)))
@@ -65,14 +67,27 @@ def of_teams(tx: Tx, teams: Collection[str]) -> list[Target]:
     trusted = {None, *(row.id for row, _ in rows)}  # what a revoked agent has reported does not count
     found = [(row, tags, kept.get(TargetId(row.scope, row.target))) for row, tags in rows]
     return [
-        Target(row, tags, status, installed_on(status) if status and status.agent_id in trusted else None)
-        for row, tags, status in found
+        Target(
+            row, tags, last, _installed(last, kernels.get(row.id, "")) if last and last.agent_id in trusted else None
+        )
+        for row, tags, last in found
     ]
 
 
-def installed_on(kept: PatchStatus | None) -> Installed | None:
+def installed_on(tx: Tx, place: TargetId) -> Installed | None:
     """Return the packages of a target; None until an order has reported them, also after a rollback on order."""
+    if (kept := patch_status_store.find(tx, *place)) is None:
+        return None
+    is_host = kept.agent_id and kept.target == host_key(kept.agent_id)
+    agent = agent_store.get(tx, kept.agent_id, [kept.team_id]) if kept.agent_id and is_host else None
+    return _installed(kept, agent.kernel_version if agent else "")
+
+
+def _installed(kept: PatchStatus, kernel: str) -> Installed | None:
+    """Return the same with the ``kernel`` that a host's agent reports, which knows of a reboot before any check."""
     found = fleet_installed.of(kept)
+    if found and found.kernels_id and kernel not in ("", found.kernel):
+        return replace(found, kernel=kernel, kernel_build="")
     return replace(found, in_container=True) if found and target_key.parse(found.target).is_container else found
 
 

@@ -4,9 +4,9 @@ A button is a link to the page with the form, which has the question and the CSR
 """
 
 import re
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from typing import NamedTuple
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from nanny_ops.control.accounts.principal import Role
 from nanny_ops.protocol.action import Action, Advice, OfferedAction
@@ -121,7 +121,11 @@ def of(action: OfferedAction) -> Button | None:
             return None
         button = button._replace(label=label)
     url = "guests" if button.url.startswith(_GUEST) and first in _ANY_GUEST else button.url
-    return button._replace(url="/console/" + url.format(quote(first, safe="")))
+    url = url.format(quote(first, safe=""))
+    if url == "new-maintenance":
+        nodes = takewhile(lambda word: not word.startswith("-"), action.arguments)
+        url = f"{url}?{urlencode([('node', name) for name in nodes if name != 'NODE'])}".removesuffix("?")
+    return button._replace(url="/console/" + url)
 
 
 def beside_buttons(advice: Advice) -> Advice:

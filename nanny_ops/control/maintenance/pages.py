@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Annotated, Any
 
-from fastapi import Form, Response
+from fastapi import Form, Query, Response
 
 from nanny_ops.control.activity import order_history, target_detail
 from nanny_ops.control.console import directory, terms
@@ -83,13 +83,16 @@ async def list_maintenances(visit: AsVisit, paging: Paging) -> Response:
     role="operator",
     also="patch reboot drain nodes",
 )
-async def show_maintenance_form(visit: AsVisit, node: str = "", like: str = "") -> Response:
-    """Show the form, with the agent ``node`` ticked, or filled in ``like`` an earlier plan."""
+async def show_maintenance_form(
+    visit: AsVisit, node: Annotated[list[str] | None, Query()] = None, like: str = ""
+) -> Response:
+    """Show the form, with each ``node`` (a name or an agent) ticked, or filled in ``like`` an earlier plan."""
 
     def read(tx: Tx) -> dict[str, Any]:
         nodes = fleet.nodes(tx, visit.person, fleet.MAX_ROWS, 0, "", "", visit.now, gone=False).items
         reporting = selection_store.reporting(tx, visit.person.teams)
-        request, chosen = MaintenanceRequest(nodes=[], policy=PatchTerms(mode="dry-run")), [node]
+        request = MaintenanceRequest(nodes=[], policy=PatchTerms(mode="dry-run"))
+        chosen = [agent_id for (_, name), agent_id in reporting.items() if {name, agent_id}.intersection(node or ())]
         if like:
             earlier = maintenance_kind.KIND.to_response(order_service.get(tx, visit.person, like, "maintenance"))
             request, chosen = earlier.request, [item.agent_id for item in earlier.nodes]

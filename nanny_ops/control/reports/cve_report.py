@@ -9,7 +9,7 @@ from typing import cast, get_args
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import audit_store, team_store, user_store
-from nanny_ops.control.advisories import deadline, totals
+from nanny_ops.control.advisories import changelog, deadline, node_kernel, totals
 from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.store import acceptance_store, history_store
 from nanny_ops.control.advisories.store.acceptance_store import Acceptance
@@ -22,7 +22,8 @@ from nanny_ops.control.reports.period import Period
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.cve import STATE_WORDS
+from nanny_ops.protocol.action import Action
+from nanny_ops.protocol.cve import KERNEL_SCOPE, STATE_WORDS, CveFinding
 from nanny_ops.protocol.cve_report import (
     STATUS_WORDS,
     CveExcludedGuest,
@@ -91,9 +92,12 @@ def build(
     teams, excluded = context.teams, _excluded(targets, records, context)
     gaps = list(_gaps(tx, in_scope, unsupported, teams, now))
     first = history_store.first_seen(tx, person.teams)
+    shown, findings = advisory_query.show(tx, person, cve, now) if cve else (None, [])
+    unrecorded = _unrecorded([one for one in findings if target_id in ("", one.target_id)], records)
     warnings = [
         *advisory_query.coverage(tx, person, now, {row.id for row in known} - {row.id for row in in_scope}).warnings,
-        *_warnings(tx, person, cve, len(unsupported), now),
+        *_warnings(cve if shown and not shown.listed else "", len(unsupported)),
+        *([] if cve else _kernel_scope(tx, person, targets, now)),
         *_missing_times(settings, period, first, now),
     ]
     named = [targets[0].name if targets else records[0].name] if target_id else []
@@ -103,7 +107,7 @@ def build(
         until=stamp(period.until),
         made_at=stamp(now),
         scope=wording.line(", ".join(filter(None, [*(f"team {name}" for name in teams.values()), cve, *named]))),
-        verdict=_verdict(records, len(in_scope), gaps, len(excluded)),
+        verdict=f"{_verdict(records, len(in_scope), gaps, len(excluded))} {unrecorded}".strip(),
         counts=_count(records),
         targets=dict(Counter(row.coverage for row in targets)),
         unscheduled=sum(not gap.scheduled for gap in gaps),
@@ -312,14 +316,38 @@ def _verdict(records: Sequence[CveRecord], total: int, gaps: Sequence[CveGap], e
     return f"{vulns}{inside} Out of scope: {outside}."
 
 
-def _warnings(tx: Tx, person: Person, cve: str, unsupported: int, now: datetime) -> Iterator[str]:
+def _unrecorded(findings: Sequence[CveFinding], records: Sequence[CveRecord]) -> str:
+    """Return sentences on the targets whose kernel lacks a known fix of one CVE, and that have no record of it."""
+    recorded = {one.target_id for one in records}
+    lacking = [
+        one
+        for one in findings
+        if one.package == changelog.PACKAGE and one.fixed_version and one.state != "not_affected"
+        if one.target_id not in recorded
+    ]
+    if not lacking:
+        return ""
+    return (
+        f"Not counted: the running kernel on {counted(len(lacking), *TARGETS)} lacks the fix. {KERNEL_SCOPE} "
+        f"For the current state, run {Action.SHOW_CVE(lacking[0].cve).quoted}."
+    )
+
+
+def _kernel_scope(tx: Tx, person: Person, targets: Sequence[MatchedTarget], now: datetime) -> Iterator[str]:
+    """Yield what the report leaves out, if a target runs one of Proxmox's kernels that lacks known fixes."""
+    owners = {row.host_id or row.id for row in targets}
+    if any(row.id in owners and kernels.lacking() for row, kernels in node_kernel.machines(tx, person.teams, now)):
+        yield f"{KERNEL_SCOPE} For any other, run 'nanny-ops cve show CVE'."
+
+
+def _warnings(unlisted: str, unsupported: int) -> Iterator[str]:
     if unsupported:
         yield (
             f"nanny-ops cannot patch {counted(unsupported, 'guest')}. If another tool patches a guest, list the guest "
             "as out of scope with 'nanny-ops guest exclude GUEST --reason TEXT'."
         )
-    if cve and not advisory_query.show(tx, person, cve, now)[0].listed:
-        yield f"No feed lists {cve}. It may be too new, or the ID may be wrong."
+    if unlisted:
+        yield f"No feed lists {unlisted}. It may be too new, or the ID may be wrong."
 
 
 def _missing_times(settings: Settings, period: Period, first: datetime | None, now: datetime) -> Iterator[str]:

@@ -21,7 +21,7 @@ from nanny_ops.cli.terminal.value_format import join_first
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol.action import Action, Advice
-from nanny_ops.protocol.cve import STATE_WORDS, Coverage, CveFinding, Severity, normalize
+from nanny_ops.protocol.cve import KERNEL_SCOPE, STATE_WORDS, Coverage, CveFinding, Severity, normalize
 from nanny_ops.protocol.text.clock import now, stamp
 
 UPDATING = "The latest patches and update checks may not be included yet. Run this command again in a few minutes."
@@ -106,16 +106,20 @@ def list_cves(
             target = client.cve_target(key)
             others = f"Not covered: {join_first(target.not_covered, 10)}." if target.not_covered else ""
             warnings = list(filter(None, [target.why, others]))
+            scope = _on_node(target.node) if target.target.startswith("lxc:") else ""
         else:
             filters = {"package": package, "state": state, "severity": severity, "exploited": str(exploited)}
             rows = [asdict(row) for row in client.cves(limit + 1, all=str(every), **filters)]
             warnings = coverage.warnings
+            scope = f"{KERNEL_SCOPE} For any other, run 'nanny-ops cve show CVE'." if every else ""
     if rows or as_json or not warnings:
         show(rows[:limit], URGENCY | FINDING if key else COLUMNS, as_json=as_json)
     else:
         print("No open CVEs were found, but the data is incomplete.", file=sys.stderr)
     if rows[limit:]:
         print(f"These are the {limit} most urgent; --limit shows more.", file=sys.stderr)
+    if scope and not as_json:
+        print(scope, file=sys.stderr)
     if coverage.updating:
         print(UPDATING, file=sys.stderr)
     warn(*warnings)
@@ -245,6 +249,13 @@ app.command("disable")(cve_feed.disable)
 app.command("refresh")(cve_feed.refresh)
 app.command("bundle")(cve_feed.write_bundle)
 app.command("import")(cve_feed.import_file)
+
+
+def _on_node(node: str) -> str:
+    return printable(
+        f"The CVEs of the kernel are listed for the container's node: run 'nanny-ops cve list --host {node} --all', "
+        "or 'nanny-ops cve show CVE' for one CVE."
+    )
 
 
 def _target_id(client: Client, guest: str, host: str) -> str:

@@ -108,14 +108,15 @@ class TotalFilter:
 
 
 def change_mark(tx: Tx) -> tuple[Any, ...]:
-    """Return a value that changes with each result or rollback, and with new or removed targets and holds."""
+    """Return a value that changes with each result, rollback or kernel, and with new or removed targets and holds."""
     queries = (
         select(func.count(), func.max(upkeep.c.tried_at), func.count(upkeep.c.looked_at)),
         select(func.count(), func.count(guests.c.gone_at), func.max(guests.c.set_back_at)),
         select(func.count(), func.count(agents.c.revoked_at)),
         select(func.count(), func.count(package_exceptions.c.removed_at)),
     )
-    return tuple(tuple(tx.connection.execute(query).one()) for query in queries)
+    kernels = select(agents.c.kernel_version, func.count()).group_by(agents.c.kernel_version)
+    return tuple(frozenset(map(tuple, tx.connection.execute(query))) for query in (*queries, kernels))
 
 
 def targets(
@@ -128,13 +129,15 @@ def targets(
     return {row.id: row for row in starmap(MatchedTarget, rows)}
 
 
-def with_kernels(tx: Tx, teams: Collection[str], since: datetime) -> list[tuple[MatchedTarget, str]]:
-    """Return the targets checked since a time whose running kernel is known, each with its set of Proxmox's kernels."""
-    key, kernel = (upkeep.c.body["installed"][name].as_string() for name in ("kernels_id", "kernel"))
+def with_kernels(tx: Tx, teams: Collection[str], since: datetime) -> list[tuple[MatchedTarget, str, str]]:
+    """Return the targets checked since a time, each with its set of Proxmox's kernels and the release that runs."""
+    key, checked = (upkeep.c.body["installed"][name].as_string() for name in ("kernels_id", "kernel"))
+    kernel = func.coalesce(func.nullif(agents.c.kernel_version, ""), checked)
     is_same = (upkeep.c.scope == cve_targets.c.scope) & (upkeep.c.target == cve_targets.c.target)
-    query = select(key, cve_targets).join(upkeep, is_same).where(cve_targets.c.team_id.in_(teams))
+    query = select(key, kernel, cve_targets).select_from(cve_targets).join(upkeep, is_same)
+    query = query.outerjoin(agents, agents.c.id == cve_targets.c.id).where(cve_targets.c.team_id.in_(teams))
     rows = tx.connection.execute(query.where(cve_targets.c.checked_at >= since, key != "", kernel != ""))
-    return [(MatchedTarget(*row[1:]), row[0]) for row in rows]
+    return [(MatchedTarget(*row[2:]), row[0], row[1]) for row in rows]
 
 
 def kernel_owner(tx: Tx, scope: str, target: str) -> str:

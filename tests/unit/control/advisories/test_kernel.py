@@ -17,19 +17,24 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.fleet import cve as cve_command
 from nanny_ops.client import Client
-from nanny_ops.control.advisories import node_kernel
+from nanny_ops.control.advisories import node_kernel, target
 from nanny_ops.control.advisories.changelog import Kernels
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Delivery, Refresher
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.advisory import exposures, kernel_sets
+from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.fleet.store import kernel_set_store
+from nanny_ops.control.fleet.installed import UNREAD
+from nanny_ops.control.fleet.store import kernel_set_store, patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.patching import status_update, update_supply
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.cve import KERNEL_SCOPE
 from nanny_ops.protocol.installed import InstalledReport, KernelChangelog
 from nanny_ops.protocol.patch_report import PatchReport, System
 from tests.fakes import advisory_feeds as feeds
@@ -88,12 +93,17 @@ class Node:
         """Let an update check of the node report its kernels, and return the order."""
         order = self.http.post("/api/patches", json={"agent_id": "a1", "mode": "dry-run"} | BARE).json()["id"]
         running = next((one.release for one in kernels if one.is_running), "6.8.12-21-pve")
+        self.boot(running)
         rows = [package("bash", "5.2").to_row()]
         found = InstalledReport(digest="d", count=1, rows=rows, kernel=running, processes_read=True, kernels=kernels)
         report = PatchReport(system=System(id="debian", version="12"), installed=found)
         Reporter(self.http).finish(order, report=asdict(report))
         self.match()
         return order
+
+    def boot(self, release: str) -> None:
+        """Store the running kernel, as the metrics of the node's agent do."""
+        self.database.write_now(lambda tx: tx.connection.execute(agents.update().values(kernel_version=release)))
 
     def match(self) -> None:
         asyncio.run(Matcher(self.database, update_supply, lambda: self.now).run())
@@ -166,6 +176,7 @@ def test_cves_that_no_distribution_lists_are_answered_but_not_listed(node: Node)
         assert "runs the kernel of its node pve1" in shown["web1"]["note"]
         assert node.http.get(f"/api/cves/{cve}").json()["listed"]
     assert "kernel" not in node.shown("CVE-2099-9999")["web1"]["note"]
+    assert "running kernel 6.8.12-21 does not name it" in node.shown("CVE-2099-9999")["pve1"]["note"]
     assert (node.listed(), len(node.rows(exposures))) == ([HOLE], 1)
     assert [node.http.get(f"/api/cve-targets/a1?all={every}").json()["total"] for every in (False, True)] == [1, 301]
 
@@ -185,11 +196,83 @@ def test_the_record_of_an_exploited_cve_closes_when_the_fix_runs(node: Node) -> 
     node.database.write_now(lambda tx: status_update.after_reboot(tx, order, node.now))
     node.match()
     assert [(row.state, row.closed_as) for row in node.rows(exposures)] == [("not_running", "")]
-    assert node.shown(OLD_HOLE)["web1"]["state"] == "unknown"  # only the check tells which kernel has started
+    assert node.shown(HOLE)["web1"]["state"] == "not_running"  # the old kernel may have started again
     node.check(BOOTED)
     (row,) = node.rows(exposures)
     assert (row.closed_as, row.fixable_at, node.listed(), len(node.messages())) == ("fixed", node.now, [], 1)
     assert all(node.shown(HOLE)[name]["fixed_at"] for name in ("pve1", "web1"))
+
+
+@pytest.mark.parametrize("is_ordered", [True, False], ids=["maintenance", "outside"])
+@pytest.mark.parametrize("kernels", [OFFERED, INSTALLED, PINNED], ids=["offered", "installed", "pinned"])
+def test_a_boot_of_the_fixed_kernel_needs_no_check(
+    node: Node, kernels: list[KernelChangelog], is_ordered: bool
+) -> None:
+    node.check(kernels)
+    node.now += timedelta(hours=1)
+    if is_ordered:
+        order: Any = SimpleNamespace(agent_id="a1", target="host", guest_id=None)
+        node.database.write_now(lambda tx: status_update.after_reboot(tx, order, node.now))
+    matcher = Matcher(node.database, update_supply, lambda: node.now)
+    asyncio.run(matcher.run())
+    node.boot("6.8.12-22-pve")
+    assert node.database.read_now(matcher.is_behind)
+    for cve in (HOLE, MINOR[0]):
+        shown = node.shown(cve)
+        assert [shown[name]["state"] for name in ("pve1", "web1")] == ["not_affected"] * 2
+        assert shown["pve1"]["note"] == "Fixed in the running kernel 6.8.12-22."
+    node.match()
+    assert [(row.closed_as, row.closed_at) for row in node.rows(exposures)] == [("fixed", node.now)]
+
+
+def test_a_node_without_the_changelog_of_its_kernel_is_unknown(node: Node) -> None:
+    node.check([])
+    assert [node.shown(HOLE)[name]["state"] for name in ("pve1", "web1")] == ["unknown"] * 2
+    node.check(OFFERED)
+    node.boot("6.8.12-30-pve")
+    node.match()
+    assert "booted after the last update check" in node.shown(HOLE)["web1"]["note"]
+    assert [(row.state, row.closed_as) for row in node.rows(exposures)] == [("unknown", "")]
+
+
+def test_the_lists_name_a_changelog_that_cannot_be_read(node: Node, console: TestClient) -> None:
+    node.check([kernel(21, "runs boots", fixes=[], unread="no file")])
+    assert "running kernel 6.8.12-21 could not be read: no file." in node.http.get("/api/cve-targets").text
+    assert "running kernel could not be read on pve1" in words(console.get("/console/cves"))
+
+
+def test_the_report_says_what_it_does_not_record(node: Node) -> None:
+    def summary(query: str) -> Any:
+        return node.http.get(f"/api/cve-report?{query}").json()["summary"]
+
+    node.check(OFFERED)
+    verdict = summary(f"cve={MINOR[0]}")["verdict"]
+    exposed = {name for name, one in node.shown(MINOR[0]).items() if one["state"] == "fix_available"}
+    assert exposed >= {"pve1", "web1"}
+    assert f"on {len(exposed)} hosts and guests lacks the fix" in verdict
+    assert f"'nanny-ops cve show {MINOR[0]}'" in verdict
+    assert any(KERNEL_SCOPE in text for text in summary("")["warnings"])
+    node.check(BOOTED)
+    assert "lacks the fix" not in summary(f"cve={MINOR[0]}")["verdict"]
+    assert not any(KERNEL_SCOPE in text for text in summary("")["warnings"])
+
+
+def test_the_page_of_a_kernel_cve_offers_the_maintenance_of_its_nodes(node: Node, console: TestClient) -> None:
+    node.check(OFFERED)
+    page, url = console.get(f"/console/cves/{HOLE}").text, "/console/new-maintenance?node=pve1"
+    assert ("Fix this CVE" in page, f'class="button primary" href="{url}"' in page) == (False, True)
+    node.boot_vm("6.1.70-1")
+    assert "Fix this CVE" in console.get(f"/console/cves/{HOLE}").text
+
+
+def test_a_rollback_is_the_reason_why_the_packages_are_unknown(node: Node) -> None:
+    def roll_back(tx: Tx) -> None:
+        (row,) = (one.row for one in target.of_teams(tx, [TEAM]) if one.row.name == "web1")
+        patch_status_store.put(tx, PatchStatus(row.scope, row.target, TEAM, trouble=UNREAD))
+
+    node.database.write_now(roll_back)
+    node.match()
+    assert {gap["name"]: gap["why"] for gap in node.http.get("/api/cve-report").json()["gaps"]}["web1"] == UNREAD
 
 
 def test_a_later_kernel_with_a_silent_changelog_ends_the_record_without_proof(node: Node) -> None:
@@ -219,8 +302,8 @@ def test_a_patch_for_the_cve_leads_to_the_maintenance(
     node.check(kernels)
     for cve in (HOLE, MINOR[0]):
         assert COMMAND in node.plan(cve, "lxc", "qemu").text
-        for target in ({}, {"vmid": 100}):
-            request = {"agent_id": "a1", "mode": "apply", "cves": [cve]} | target | BARE
+        for guest in ({}, {"vmid": 100}):
+            request = {"agent_id": "a1", "mode": "apply", "cves": [cve]} | guest | BARE
             refused = node.http.post("/api/patches", json=request)
             assert (refused.status_code, COMMAND in refused.text) == (409, True)
     for page in (f"/console/cves/{HOLE}", f"/console/cves/{HOLE}/fix"):
@@ -240,6 +323,8 @@ def test_the_command_and_the_page_say_fixed(node: Node, console: TestClient, mon
     assert "pve1 fixed proxmox-kernel 6.8.12-21" in show(OLD_HOLE)
     assert "web1 fix available proxmox-kernel 6.8.12-21 6.8.12-22" in show(HOLE)
     assert f"run '{COMMAND}'." in show(HOLE)
+    listed = CliRunner().invoke(cve_command.app, ["list", "--guest", "web1", "--all"])
+    assert "'nanny-ops cve list --host pve1 --all'" in listed.output
     assert "pve1 fixed Fixed in the running kernel" in words(console.get(f"/console/cves/{OLD_HOLE}"))
 
 

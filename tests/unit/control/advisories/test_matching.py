@@ -139,7 +139,7 @@ def test_a_container_runs_the_kernel_of_its_node(site: CveSite) -> None:
         kernel="6.8.12-4-pve",
     )
     assert {name: one.state for name, one in site.shown(B).items() if name in {"g100", "pve1"}} == dict.fromkeys(
-        ("g100", "pve1"), "not_covered"
+        ("g100", "pve1"), "unknown"
     )
 
 

@@ -32,6 +32,12 @@ def test_a_refused_form_keeps_its_input(console: TestClient, fleet: TestClient, 
     assert fleet.get("/api/maintenances").json()["total"] == 0
 
 
+def test_the_form_ticks_the_nodes_that_a_link_names(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    Reporter(fleet).report(now, 1)
+    for query, is_ticked in (("node=pve1&node=other", True), ("node=a1", True), ("node=other", False)):
+        assert ('"Select pve1" checked>' in console.get(f"/console/new-maintenance?{query}").text) == is_ticked
+
+
 def test_the_form_asks_for_a_kernel_trial(console: TestClient, fleet: TestClient, now: datetime) -> None:
     Reporter(fleet).report(now, 1)
     form = "/console/new-maintenance"
