@@ -53,14 +53,14 @@ def page(tx: Tx, person: Person, wanted: TotalFilter, limit: int, offset: int) -
 
 
 def coverage(tx: Tx, person: Person, now: datetime, except_targets: Collection[str] = ()) -> CveCoverage:
-    """Return what the lists of CVEs cannot tell."""
+    """Return what the lists of CVEs cannot tell, apart from what concerns only ``except_targets``."""
     if not _has_advisories(tx):
         rows = [one.row for one in target.of_teams(tx, person.teams) if one.row.id not in except_targets]
         alone = len(reasons_left_alone(tx, rows))
         return CveCoverage(targets={"unknown": len(rows) - alone}, warnings=[NO_ADVISORIES], left_alone=alone)
     counts, alone = count_targets(tx, person.teams, except_targets)
     stored = feed_store.every(tx)
-    needed = feed_catalogue.needed_by(exposure_store.releases(tx, person.teams))
+    needed = feed_catalogue.needed_by(exposure_store.releases(tx, person.teams, except_targets))
     warnings = [problem for feed in needed if (problem := target.problem_of(feed, stored, now))]
     warnings += [] if counts or except_targets else ["No host or guest has been matched yet."]
     sentences: dict[Coverage, str] = {

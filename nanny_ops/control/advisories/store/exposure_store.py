@@ -160,10 +160,10 @@ def count_targets(tx: Tx, teams: Collection[str]) -> dict[Coverage, int]:
     return {row[0]: row[1] for row in tx.connection.execute(query.group_by(cve_targets.c.coverage))}
 
 
-def releases(tx: Tx, teams: Collection[str]) -> list[str]:
+def releases(tx: Tx, teams: Collection[str], except_targets: Collection[str] = ()) -> list[str]:
     """Return the releases of the matched targets."""
     query = select(cve_targets.c.release).where(cve_targets.c.team_id.in_(teams)).distinct()
-    return list(tx.connection.execute(query).scalars())
+    return list(tx.connection.execute(query.where(cve_targets.c.id.not_in(except_targets))).scalars())
 
 
 def put_targets(tx: Tx, rows: Sequence[MatchedTarget]) -> None:

@@ -280,6 +280,7 @@ def test_the_report_of_one_guest_warns_only_about_that_guest(exposed: CveSite) -
     exposed.now += 30 * DAY  # the feed of g100's release becomes stale
     assert ("The state of" in warnings("g100"), "debian" in warnings("g100").lower()) == (False, True)
     assert "The state of 1 host or guest is unknown." in warnings("g200")
+    assert "debian" not in warnings("g200").lower()
 
 
 def test_an_exclusion_names_the_email_address_of_its_author(fleet: TestClient) -> None:
