@@ -24,7 +24,7 @@ from nanny_ops.control.db.tables.package import package_history
 from nanny_ops.control.db.tables.rollout import rollouts
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.migrations import steps
-from nanny_ops.control.patching.api import history as history_api
+from nanny_ops.control.patching.api import history as package_history_api
 from nanny_ops.control.patching.history import differences, recording
 from nanny_ops.control.patching.history import export as history_export
 from nanny_ops.control.patching.history.differences import Source
@@ -211,7 +211,7 @@ def test_packages_and_applications_have_the_time_of_their_step(packaged: Package
 
 def test_the_manual_names_the_parameters_of_the_export() -> None:
     app = FastAPI()
-    app.include_router(history_api.router)
+    app.include_router(package_history_api.router)
     parameters = app.openapi()["paths"]["/api/package-history/export"]["get"]["parameters"]
     manual = (Path(__file__).parents[4] / "docs/audit.md").read_text()
     assert {one["name"]: f"`{one['name']}`" in manual for one in parameters if one["in"] == "query"} == dict.fromkeys(
