@@ -23,8 +23,8 @@ Each process reads a flag first, then the environment, then its TOML file. A sec
 error (exit code 2) that suggests the nearest one.
 An empty path means the current directory; omit the setting to get its default.
 
-Any editor will do, also on Windows: files may have a byte-order mark, UTF-8 or marked UTF-16, LF or CRLF, and TOML keys
-in any case. Another encoding is refused with the line. Quotes around a secret are removed, except in
+Any editor will do, also on Windows: files are UTF-8, and may have a byte-order mark, LF or CRLF, and TOML keys
+in any case. Another encoding is refused, and so is a file above 1 MiB. Quotes around a secret are removed, except in
 `NANNY_SECRET_KEY`, which is used byte by byte.
 """
 CONTROL = """

@@ -215,7 +215,7 @@ def _from_environment(environ: Mapping[str, str]) -> dict[str, Any]:
 
 def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
     try:
-        table = toml_file.read(path.read_bytes(), _ROWS)
+        table = toml_file.read(text_file.read_bytes(path), _ROWS)
     except FileNotFoundError:
         if must_exist:
             raise SettingsError(f"The settings file {path} does not exist.") from None
@@ -263,8 +263,7 @@ def _takes_precedence(layers: Iterable[Mapping[str, Any]], plain: str, file: str
 
 def _read_secret(name: str, path: Path) -> str:
     try:
-        with path.open("rb") as file:
-            text = text_file.value(file.read(SECRET_CAP))
+        text = text_file.value(text_file.read_bytes(path, SECRET_CAP))
     except PermissionError as error:
         store = CREDENTIAL_STORE / f"{CREDENTIAL}{name.removesuffix('_file').replace('_', '-')}"
         advice = f"move it to {store}, which systemd hands to the agent, and remove this setting"

@@ -527,7 +527,7 @@ def read_secret(name: str, file: str, key: str) -> str:
     """Read the value of a setting from a file."""
     read = _secret_key if key == "secret_key" else text_file.value
     try:
-        value = read(Path(file).read_bytes()).strip()
+        value = read(text_file.read_bytes(Path(file))).strip()
     except OSError as error:
         raise SettingsError(f"{name}: cannot read {file}: {error.strerror}.") from error
     except ValueError as error:
@@ -542,5 +542,5 @@ def _secret_key(content: bytes) -> str:
 
     If the mark were removed, an installation with one could not decrypt its stored keys any more.
     """
-    mark = "\ufeff" if text_file.marked(content) == "utf-8-sig" else ""
+    mark = "\ufeff" if content.startswith("\ufeff".encode()) else ""
     return mark + text_file.decode(content)

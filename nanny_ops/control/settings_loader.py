@@ -9,7 +9,7 @@ from pydantic import ValidationError
 
 from nanny_ops.control.settings import PREFIX, Settings, read_secret
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.text import toml_file
+from nanny_ops.protocol.text import text_file, toml_file
 
 #: Variables with this prefix belong to the agent.
 AGENT_PREFIX = "NANNY_AGENT_"
@@ -57,7 +57,7 @@ def _from_file(file: Path | None) -> dict[str, Any]:
     if file is None:
         return {}
     try:
-        values = toml_file.read(file.read_bytes(), Settings.model_fields)
+        values = toml_file.read(text_file.read_bytes(file), Settings.model_fields)
     except OSError as error:
         raise SettingsError(f"Cannot read {file}: {error.strerror}.") from error
     except ValueError as error:

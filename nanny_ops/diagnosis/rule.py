@@ -18,7 +18,7 @@ from nanny_ops.diagnosis.probes import PROBES
 from nanny_ops.diagnosis.topics import TOPICS, topics_in
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.diagnosis import TargetType
-from nanny_ops.protocol.text import toml_file
+from nanny_ops.protocol.text import text_file, toml_file
 
 SHIPPED = Path(__file__).with_name("rules")
 Text = Annotated[str, msgspec.Meta(min_length=1, max_length=500)]
@@ -128,7 +128,7 @@ def _tables(folder: Path) -> dict[str, tuple[Path, object]]:
         for path in sorted(entry for entry in folder.iterdir() if not entry.name.startswith(".")):
             if path.suffix.lower() in {".json", ".yaml", ".yml"}:
                 raise SettingsError(f"{path}: rules are written in TOML. Convert the file, or move it elsewhere.")
-            content = toml_file.read(path.read_bytes(), ()) if path.suffix.lower() == ".toml" else {}
+            content = toml_file.read(text_file.read_bytes(path), ()) if path.suffix.lower() == ".toml" else {}
             for name, table in content.items():
                 if name in tables:
                     raise SettingsError(f"{path}: rule '{name}' is also in {tables[name][0].name}. Rename one.")

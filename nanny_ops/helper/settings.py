@@ -89,7 +89,7 @@ class Settings:
         if self.pve_token_file.stat().st_mode & 0o077:
             raise SettingsError(f"{self.pve_token_file} holds a token; only root may read it (chmod 600).")
         try:
-            token = text_file.value(self.pve_token_file.read_bytes())
+            token = text_file.value(text_file.read_bytes(self.pve_token_file))
         except (OSError, ValueError) as error:
             raise SettingsError(f"The token in {self.pve_token_file} cannot be read: {error}") from error
         ca_file = "" if self.pve_fingerprint else str(self.pve_ca_file)
@@ -112,7 +112,7 @@ def _table(path: Path, *, must_exist: bool) -> dict[str, Any]:
         return {}
     file_ownership.check_path(path)
     try:
-        return toml_file.read(path.read_bytes(), [row.key for row in SETTINGS])
+        return toml_file.read(text_file.read_bytes(path), [row.key for row in SETTINGS])
     except (OSError, ValueError) as error:
         raise SettingsError(f"The settings file {path} cannot be read: {error}") from error
 

@@ -1,4 +1,4 @@
-"""Parse user input: durations, and text from a file or standard input in any encoding and with any line ends."""
+"""Read text in UTF-8 from a file or from standard input."""
 
 import io
 import json
@@ -26,13 +26,9 @@ def read(path: Path) -> str:
 def read_bytes(path: Path, limit: int = MAX_INPUT) -> bytes:
     """Return a file's bytes. Raises SettingsError, also for more than ``limit`` bytes."""
     try:
-        with path.open("rb") as file:
-            content = file.read(limit + 1)  # a pipe or a device does not tell its size
+        return text_file.read_bytes(path, limit)
     except OSError as error:
         raise SettingsError(f"{path} cannot be read: {error.strerror}.") from error
-    if len(content) > limit:
-        raise SettingsError(f"{path} is larger than the limit of {units.size(limit)}; check the name, or shorten it.")
-    return content
 
 
 def decode(content: bytes, name: str) -> str:
@@ -48,7 +44,7 @@ def read_script(path: Path, limit: int = MAX_INPUT) -> str:
     content = read_bytes(path, limit)
     text = decode(content, str(path))
     if text.encode() != content:
-        sys.stderr.write(f"{path}: converted to UTF-8 without a byte-order mark and to LF line ends.\n")
+        sys.stderr.write(f"{path}: converted to LF line ends, without a byte-order mark.\n")
     return text
 
 
@@ -128,8 +124,10 @@ def lines() -> Iterator[str]:
     if isinstance(stream, io.TextIOWrapper) and isinstance(stream.buffer, io.BufferedReader):
         with suppress(io.UnsupportedOperation):  # something was read before
             stream.reconfigure(newline=None)
-            if encoding := text_file.marked(stream.buffer.peek(4)):
-                stream.reconfigure(encoding=encoding)
+            try:
+                text_file.check_mark(stream.buffer.peek(4))
+            except ValueError as error:
+                raise SettingsError(f"Standard input: {error}.") from error
     try:
         while line := stream.readline(MAX_INPUT + 1):
             if len(line) > MAX_INPUT:

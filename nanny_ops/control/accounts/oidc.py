@@ -158,8 +158,8 @@ def _trust(file: Path) -> ssl.SSLContext:
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # a server's own certificate may be the anchor
     try:
         context.load_verify_locations(cadata=text_file.pem(file.read_bytes()).decode("ascii", "ignore"))
-    except (ssl.SSLError, ValueError):
-        raise Misconfigured("oidc_ca_file has no certificate in PEM.") from None
+    except (ssl.SSLError, ValueError) as error:
+        raise Misconfigured(f"oidc_ca_file has no certificate in PEM: {error}.") from None
     except OSError as error:
         raise Misconfigured(f"oidc_ca_file cannot be read: {error.strerror}.") from None
     return context

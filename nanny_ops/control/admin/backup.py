@@ -4,6 +4,7 @@
 database), ``made_at`` and ``files``, the SHA-256 of every other member by its name.
 """
 
+import codecs
 import errno
 import hashlib
 import io
@@ -33,6 +34,8 @@ MANIFEST, DATA = "manifest.json", "data/"
 #: Prefix of the files from outside the data directory, and their greatest size together. They pass only through memory,
 #: since some are for root alone.
 MACHINE, MACHINE_CAP = "machine/", 64 << 20
+#: Bytes of a manifest, which has about 150 for each stored output.
+MANIFEST_CAP = 256 << 20
 #: Member of the tar that is the database.
 DATABASE: Mapping[Kind, str] = {"sqlite": "nanny-ops.db", "postgresql": "postgresql.dump"}
 #: The keys in the data directory.
@@ -108,6 +111,8 @@ def pack(
                 for name, saved in (machine_files or {}).items():
                     digests[MACHINE + name] = _add_saved(tar, MACHINE + name, saved)
                 listed = json.dumps({**asdict(manifest), "files": digests}, indent=1)
+                if len(listed) > MANIFEST_CAP:
+                    raise SettingsError("There are too many stored outputs for one backup; shorten their retention.")
                 _add_saved(tar, MANIFEST, SavedFile(listed.encode(), 0o600))
             out.flush()
             os.fsync(handle)
@@ -167,17 +172,26 @@ def _extract(source: IO[bytes], into: Path) -> tuple[dict[str, str], dict[str, S
             name, content = str(path), tar.extractfile(member) if member.isreg() else None
             if content is None or path.is_absolute() or ".." in path.parts:
                 raise ValueError(f"{member.name[:100]!r} is not a regular file below the top of the archive.")
+            if name == MANIFEST and member.size > MANIFEST_CAP:
+                raise ValueError(f"its {MANIFEST} is larger than the limit of {MANIFEST_CAP >> 20} MiB.")
             if not name.startswith(MACHINE):
                 digests[name] = _write(content, into / path)
                 continue
             room -= member.size
             if room < 0:
                 raise ValueError(f"{member.name[:100]!r} is too large.")
-            saved = machine_files[name.removeprefix(MACHINE)] = SavedFile(content.read(), member.mode)
-            digests[name] = hashlib.sha256(saved.content).hexdigest()
+            saved = content.read()
+            digests[name] = hashlib.sha256(saved).hexdigest()
+            machine_files[name.removeprefix(MACHINE)] = SavedFile(_in_utf8(path, saved), member.mode)
     if MANIFEST not in digests:
         raise ValueError(f"it has no {MANIFEST}.")
     return digests, machine_files
+
+
+def _in_utf8(path: PurePosixPath, content: bytes) -> bytes:
+    """Convert settings and certificates that a backup has in UTF-16, since nobody can edit them inside of it."""
+    is_utf16 = path.suffix in {".toml", ".pem"} and content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return content.decode("utf-16").encode() if is_utf16 else content
 
 
 def _write(content: IO[bytes], target: Path) -> str:

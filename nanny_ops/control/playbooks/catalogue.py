@@ -183,11 +183,11 @@ def _require_utf8(path: Path) -> None:
     """Refuse a playbook in an encoding that Ansible cannot read."""
     try:
         with path.open("rb") as file:
-            encoding = text_file.marked(file.read(4))
+            text_file.check_mark(file.read(4))
     except OSError as error:
         raise ValidationFailed(f"{path.name} cannot be read: {error.strerror}.") from error
-    if encoding not in ("", "utf-8-sig"):
-        raise ValidationFailed(f"{path.name} is in {encoding.upper()}, which Ansible does not read; save it as UTF-8.")
+    except ValueError as error:
+        raise ValidationFailed(f"{path.name} cannot be read: {error}.") from error
 
 
 def _message(error: Exception) -> str:

@@ -268,6 +268,7 @@ def _write_text(path: Path, text: str) -> None:
 
 
 def _plain_text(content: bytes) -> bytes:
+    text_file.check_mark(content)
     try:
         return text_file.decode(content).encode()
     except ValueError:  # a password may be binary
@@ -287,6 +288,7 @@ def write_plain_copies(named: Mapping[str, str], folder: Path) -> dict[str, str]
     """Write converted copies of the files that need it below ``folder``, with mode 0600; return their paths by field.
 
     Unreadable files, and scripts that Ansible runs to get a password, are not copied.
+    Raises OSError, also for a file in UTF-16.
     """
     copied = {}
     for name, read in READERS.items():
@@ -297,7 +299,11 @@ def write_plain_copies(named: Mapping[str, str], folder: Path) -> dict[str, str]
             content = Path(file).read_bytes()
         except OSError:  # ssh or Ansible will report it
             continue
-        if (plain := read(content)) != content:
+        try:
+            plain = read(content)
+        except ValueError as error:
+            raise OSError(f"{file} cannot be read: {error}") from None
+        if plain != content:
             copied[name] = str(folder / name)
             with open(folder / name, "wb", opener=lambda path, flags: os.open(path, flags, 0o600)) as copy:
                 copy.write(plain)

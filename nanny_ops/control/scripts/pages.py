@@ -99,6 +99,9 @@ def _signers(tx: Tx, visit: Visit, script_id: str) -> list[str]:
 def _decode(content: bytes) -> str:
     """Decode a file; plain UTF-8 stays as it is, so that its SHA-256 is that of the file."""
     try:
-        return text_file.decode(content) if text_file.marked(content) else content.decode()
-    except ValueError:
+        text_file.check_mark(content)
+        return content.decode()
+    except UnicodeDecodeError:
         raise ValidationFailed("The file is not text; save it as UTF-8.", field="file") from None
+    except ValueError as error:
+        raise ValidationFailed(f"The file cannot be read: {error}.", field="file") from None

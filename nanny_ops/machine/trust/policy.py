@@ -27,7 +27,7 @@ from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.rollback import permitting_operation
-from nanny_ops.protocol.text import toml_file
+from nanny_ops.protocol.text import text_file, toml_file
 from nanny_ops.protocol.text.times import Times
 from nanny_ops.protocol.text.times import parse as parse_times
 
@@ -230,7 +230,7 @@ def load(path: str) -> Policy:
         return READING
     known = {key.name for key in fields(Policy)} - {"warning"}
     try:
-        table = toml_file.read(Path(path).read_bytes(), known)
+        table = toml_file.read(text_file.read_bytes(Path(path)), known)
     except (OSError, ValueError) as error:
         raise SettingsError(f"The policy file {path} cannot be read: {error}") from error
     for key in table:

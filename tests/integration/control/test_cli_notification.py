@@ -48,7 +48,7 @@ def hold(api: httpx.Client, package: str, reason: str = "test") -> None:
 
 def test_an_event_arrives_as_mail(api: httpx.Client, command: Command, tmp_path: Path) -> None:
     with serve_mail() as mailbox:
-        (tmp_path / "url").write_text(f"{mailbox.url}\r\n", encoding="utf-16")
+        (tmp_path / "url").write_text(f"{mailbox.url}\r\n", encoding="utf-8-sig")
         assert command("add", "mail", "--url-file", str(tmp_path / "url"), "--rule", "all").exit_code == 0
         hold(api, "nginx", "größer <b>als</b>")
         until(lambda: "sent" in command("log", "mail").output)

@@ -35,12 +35,12 @@ def test_a_script_from_windows_is_added_and_signed_as_linux_runs_it(
     call(server, admin, script.app, "keygen", "--out", str(key))
     key.write_bytes(SAVES["notepad"](key.read_text()))
     public = tmp_path / "key.pub"
-    public.write_bytes(SAVES["utf-16"](public.read_text()))
+    public.write_bytes(SAVES["notepad"](public.read_text()))
     name = call(server, admin, signing_key.app, "add", str(public), "--name", "a safe").stdout.strip()
     file.write_bytes(SAVES["notepad"](text))
     added = call(server, admin, script.app, "add", str(file))
     script_id = added.stdout.strip().splitlines()[-1]
-    assert "converted to UTF-8" in added.output
+    assert "converted to LF" in added.output
     assert admin.get(f"/api/patches/{script_id}/script").content == text.encode()
     signed = call(server, admin, script.app, "sign", script_id, "--key", str(key), "--same-as", str(file))
     assert name in signed.stdout

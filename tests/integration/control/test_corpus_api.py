@@ -40,7 +40,9 @@ def test_a_bad_corpus_is_refused(operator: httpx.Client, rest: str) -> None:
 @pytest.mark.rows("K-04")
 def test_documents_are_added_once_found_and_deleted(operator: httpx.Client, stranger: httpx.Client) -> None:
     path, question = "/api/corpus/runbooks/documents", {"q": 'jammed "gripper*'}
-    first, again = (operator.post(path, content=text) for text in (TEXT, TEXT.replace("\n", "\r\n").encode("utf-16")))
+    first, again = (
+        operator.post(path, content=text) for text in (TEXT, TEXT.replace("\n", "\r\n").encode("utf-8-sig"))
+    )
     assert (first.status_code, again.status_code, first.json()) == (201, 200, again.json())
     [hit] = operator.get("/api/corpus/runbooks/search", params=question).json()
     assert (hit["title"], hit["heading"], hit["snippet"]) == ("Tape robot", "Jam", TEXT.splitlines()[-1])

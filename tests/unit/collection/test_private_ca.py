@@ -15,7 +15,7 @@ from tests.fakes.strict_python import be_strict
 from tests.support.saved_file import SAVES
 
 
-@pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "utf-16", "utf-16-be"])
+@pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad"])
 def test_a_ca_file_counts_as_editors_save_it(source: object, tmp_path: Path, save: str) -> None:
     text = trustme.CA().cert_pem.bytes().decode()
     file = tmp_path / "ca.pem"
@@ -39,8 +39,8 @@ def test_a_private_ca_may_lack_key_usage(
 
 @pytest.mark.parametrize(
     "save",
-    [ssl.PEM_cert_to_DER_cert, SAVES["old mac"], lambda text: SAVES["utf-16"](f"subject=CN=Example\n{text}")],
-    ids=["der", "old mac", "utf-16 with a heading"],
+    [ssl.PEM_cert_to_DER_cert, SAVES["old mac"], lambda text: SAVES["notepad"](f"subject=CN=Example\n{text}")],
+    ids=["der", "old mac", "with a heading"],
 )
 def test_an_exported_ca_file_is_read(source: object, tmp_path: Path, save: Callable[[str], bytes]) -> None:
     text = trustme.CA(key_type=trustme.KeyType.RSA).cert_pem.bytes().decode()
@@ -57,7 +57,9 @@ def test_an_unusable_ca_file_is_named(source: object, tmp_path: Path, content: b
     file = tmp_path / "ca.pem"
     if content is not None:
         file.write_bytes(content)
-    said = r"The CA file .*ca\.pem cannot be used: .*Set 'ca_file' to"
+    said = (
+        r"The CA file .*ca\.pem cannot be used: " + ("the text is in UTF-16" if content else "") + ".*Set 'ca_file' to"
+    )
     with pytest.raises(ValueError, match=said):
         source.make_context(str(file))  # type: ignore[attr-defined]
     with pytest.raises(control_plane.ControlPlaneError, match=said):

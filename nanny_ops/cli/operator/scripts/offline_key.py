@@ -39,7 +39,10 @@ def load(file: Path, ask: Callable[[], str]) -> Signer:
     content = _read(file)
     if len(content) == KEY_SIZE:
         return Signer(Ed25519PrivateKey.from_private_bytes(content))
-    content = text_file.pem(content)
+    try:
+        content = text_file.pem(content)
+    except ValueError as error:
+        raise SettingsError(f"{file}, {error}.") from error
     try:
         phrase = ask().encode() if b"ENCRYPTED" in content else None
         private = load_pem_private_key(content, phrase)

@@ -14,6 +14,7 @@ import httpx
 from nanny_ops.cli.operator.support import private_file
 from nanny_ops.client.response import decode_object
 from nanny_ops.errors import SettingsError, TokenExpired, TokenInvalid
+from nanny_ops.protocol.text import text_file
 
 #: The route that exchanges a refresh token for new tokens.
 PATH = "/api/auth/refresh"
@@ -50,7 +51,7 @@ def write_login(path: Path, credential: Credential) -> None:
 def read_login(path: Path) -> Credential | None:
     """Return what is in the file, None if there is none. Raises SettingsError."""
     try:
-        values = json.loads(path.read_text())
+        values = json.loads(text_file.decode(text_file.read_bytes(path)))
         return Credential(
             *(str(values[name]) for name in ("url", "token")),
             *(str(values.get(name, "")) for name in ("team", "refresh_token", "email")),
@@ -58,7 +59,7 @@ def read_login(path: Path) -> Credential | None:
     except FileNotFoundError:
         return None
     except (OSError, ValueError, KeyError, TypeError) as error:
-        raise SettingsError(f"{path} cannot be read; run 'nanny-ops login' to replace it.") from error
+        raise SettingsError(f"{path} cannot be read ({error}); run 'nanny-ops login' to replace it.") from error
 
 
 class Renewal(httpx.Auth):

@@ -3,7 +3,6 @@
 A confirmed CA is stored for each control plane, beside the token, and is kept after signing out.
 """
 
-import contextlib
 import hashlib
 import json
 import socket
@@ -55,6 +54,8 @@ def read(file: Path) -> str:
             f"The CA file {error.message} "
             "On the control plane it is /etc/nanny-ops/tls/ca.pem; copy it here, or use 'nanny-ops login --trust'."
         ) from error
+    except ValueError as error:
+        raise SettingsError(f"The CA file {file} cannot be read: {error}.") from error
     if "-----BEGIN CERTIFICATE-----" not in text:
         raise SettingsError(f"The CA file {file} holds no PEM certificate.")
     context(text)
@@ -110,14 +111,11 @@ def _file(environ: Mapping[str, str]) -> Path:
 
 
 def _kept(environ: Mapping[str, str]) -> dict[str, Any]:
-    with contextlib.suppress(FileNotFoundError):
-        path = _file(environ)
-        try:
-            found = json.loads(path.read_text())
-        except (PermissionError, ValueError) as error:
-            raise SettingsError(
-                f"{path} cannot be read ({error}); remove it and run 'nanny-ops login --trust'."
-            ) from error
-        if isinstance(found, dict):
-            return found
-    return {}
+    path = _file(environ)
+    try:
+        found = json.loads(text_file.decode(text_file.read_bytes(path)))
+    except FileNotFoundError:
+        return {}
+    except (OSError, ValueError) as error:
+        raise SettingsError(f"{path} cannot be read ({error}); remove it and run 'nanny-ops login --trust'.") from error
+    return found if isinstance(found, dict) else {}

@@ -56,7 +56,8 @@ class Document:
         elif magic == b"\xfd7zXZ\0":
             stream = lzma.LZMAFile(self.file)  # noqa: SIM115  the file is the caller's
         chunk = stream.read(CHUNK)
-        decoder, size = codecs.getincrementaldecoder(text_file.marked(chunk) or "utf-8")(), 0
+        text_file.check_mark(chunk)
+        decoder, size = codecs.getincrementaldecoder("utf-8-sig")(), 0
         while chunk:
             text = decoder.decode(chunk)
             if not size and text.lstrip().startswith("<"):

@@ -26,7 +26,7 @@ def run(*words: str, typed: str | bytes = "", code: int = 0) -> Result:
 def test_a_conversation_is_continued_listed_shown_and_archived() -> None:
     assert "no conversation yet" in str(run("ask", "-c", "x", code=1).exception)
     assert "web1" in run("ask", *QUESTION.split()).stdout
-    short = json.loads(run("ask", "-c", "--json", "-", typed="Hello\r\n".encode("utf-16")).stdout)["thread_id"][:15]
+    short = json.loads(run("ask", "-c", "--json", "-", typed="Hello\r\n".encode("utf-8-sig")).stdout)["thread_id"][:15]
     assert short in run("chat", "list").stdout
     assert [line for line in run("chat", "show", short).stdout.splitlines() if line.startswith("> ")] == [
         f"> {QUESTION}",

@@ -28,13 +28,13 @@ def saved(folder: Path, content: bytes) -> Path:
     return file
 
 
-@pytest.mark.parametrize("save", ["mark", "windows", "notepad", "utf-16", "old mac"])
+@pytest.mark.parametrize("save", ["mark", "windows", "notepad", "old mac"])
 def test_script_is_converted_to_utf8_with_a_notice(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], save: str
 ) -> None:
     script = "#!/bin/sh\necho Grün\n"
     assert text_input.read_script(saved(tmp_path, SAVES[save](script))) == script
-    assert "converted to UTF-8" in capsys.readouterr().err
+    assert "converted to LF" in capsys.readouterr().err
     assert text_input.read_script(saved(tmp_path, script.encode())) == script
     assert capsys.readouterr().err == ""
 
@@ -85,7 +85,7 @@ def test_a_key_without_a_host_is_named_by_its_line(tmp_path: Path) -> None:
         text_input.read_host_keys(saved(tmp_path, f"pve1 {KEY}\n{KEY} root@pve1\n".encode()))
 
 
-@pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "utf-16", "utf-16-be", "no last line end"])
+@pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "no last line end"])
 def test_lines_of_standard_input_are_what_was_typed(save: str) -> None:
     done = subprocess.run(
         [sys.executable, "-c", TWO_LINES],
@@ -94,6 +94,12 @@ def test_lines_of_standard_input_are_what_was_typed(save: str) -> None:
         timeout=TIME_LIMIT,
     )
     assert (done.stdout.decode().strip(), done.stderr) == (ascii([" alt grün ", "neu"]), b"")
+
+
+def test_standard_input_in_utf16_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BufferedReader(io.BytesIO("word\n".encode("utf-16")))))
+    with pytest.raises(SettingsError, match="Standard input: the text is in UTF-16"):
+        text_input.next_line()
 
 
 def test_a_line_is_taken_as_soon_as_it_is_there() -> None:

@@ -75,7 +75,7 @@ def test_issue_rejects_invalid_host_names(names: tuple[str, ...]) -> None:
 
 def test_a_pair_that_windows_has_saved_is_read() -> None:
     made = issue(make_authority(NOW), ["ops.example.com"], NOW)
-    saved = Pair(*(SAVES["utf-16"](one.decode()) for one in (made.certificate, made.key)))
+    saved = Pair(*(SAVES["notepad"](one.decode()) for one in (made.certificate, made.key)))
     assert matches(saved)
     assert describe(saved.certificate) == describe(made.certificate)
 

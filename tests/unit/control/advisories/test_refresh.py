@@ -150,9 +150,11 @@ def test_the_feed_of_another_release_is_refused() -> None:
 @pytest.mark.parametrize("name", ["debian", "epss"])
 def test_a_file_that_was_saved_again_is_read_the_same(name: str) -> None:
     text = (gzip.decompress(GOOD[name]) if name == "epss" else GOOD[name]).decode().replace("\n", "\r\n")
-    forms = [GOOD[name], text.encode("utf-8-sig"), text.encode("utf-16"), gzip.compress(text.encode())]
+    forms = [GOOD[name], text.encode("utf-8-sig"), gzip.compress(text.encode())]
     pages = [advisory_feed.parse(feed_catalogue.named(name), io.BytesIO(form)).pages() for form in forms]
     assert pages == [pages[0]] * len(forms)
+    with pytest.raises(ValidationFailed, match="UTF-16"):
+        advisory_feed.parse(feed_catalogue.named(name), io.BytesIO(text.encode("utf-16")))
 
 
 def test_deep_nesting_is_refused_before_it_fills_the_memory() -> None:

@@ -11,7 +11,7 @@ from nanny_ops.protocol.investigation import ChatMessage
 
 
 async def test_answers_follow_the_conversation(tmp_path: Path) -> None:
-    (tmp_path / "answers").write_text('["prose",\r\n{"a": 1}]', encoding="utf-16")
+    (tmp_path / "answers").write_text('["prose",\r\n{"a": 1}]', encoding="utf-8-sig")
     provider = ScriptedProvider.read(tmp_path / "answers")
     prompts = [Prompt("", [ChatMessage(role="assistant", content="")] * count) for count in (0, 1, 2, 0)]
     assert [(await provider.complete(prompt)).text for prompt in prompts] == ["prose", '{"a": 1}', '{"a": 1}', "prose"]

@@ -86,7 +86,7 @@ def test_unreadable_playbook_file_is_rejected_with_a_fix_hint(catalogue: Catalog
         catalogue.find("own")
     (catalogue.site / "own.meta.yml").write_text("")
     (catalogue.site / "own.yml").write_bytes("- hosts: all\n".encode("utf-16"))
-    with pytest.raises(Conflict, match=r"own\.yml is in UTF-16, .* save it as UTF-8"):
+    with pytest.raises(Conflict, match=r"own\.yml .* is in UTF-16, .* save it as UTF-8"):
         catalogue.find("own")
 
 

@@ -69,7 +69,7 @@ def test_home_id_is_stable_and_its_lock_is_exclusive(tmp_path: Path) -> None:
         assert folders.try_lock() is None
 
 
-@pytest.mark.parametrize("save", ["notepad", "utf-16", "no last line end", "windows"])
+@pytest.mark.parametrize("save", ["notepad", "no last line end", "windows"])
 def test_ssh_reads_a_key_however_it_was_saved(tmp_path: Path, save: str) -> None:
     key = tmp_path / "id"
     need_program("ssh-keygen")
@@ -83,7 +83,7 @@ def test_ssh_reads_a_key_however_it_was_saved(tmp_path: Path, save: str) -> None
 
 def test_prepare_points_the_run_at_converted_copies_of_its_files(tmp_path: Path) -> None:
     password, hosts = tmp_path / "vault", tmp_path / "known_hosts"
-    password.write_bytes("geheim".encode("utf-16"))
+    password.write_bytes("geheim".encode("utf-8-sig"))
     hosts.write_bytes(b"pve1 ssh-ed25519 AAAA\n")
     folder = Folders(tmp_path / "playbooks").of("run-1")
     given = replace(ORDER, vault_password_file=str(password), known_hosts_file=str(hosts), ca_file="/none")

@@ -18,11 +18,12 @@ def test_a_script_is_the_same_however_its_file_was_saved(console: TestClient) ->
     text = "#!/bin/sh\necho ä\n"
     form = {"name": "mine", "csrf": re.search(r'csrf-token" content="(\w+)', console.get("/console/scripts").text)[1]}
     windows = text.replace("\n", "\r\n")
-    for content in (text.encode(), windows.encode(), windows.encode("utf-16"), text.encode("utf-8-sig")):
+    for content in (text.encode(), windows.encode(), text.encode("utf-8-sig")):
         assert (
             hashlib.sha256(text.encode()).hexdigest()
             in console.post("/console/scripts", data=form, files={"file": content}).text
         )
+    assert "UTF-16" in console.post("/console/scripts", data=form, files={"file": text.encode("utf-16")}).text
     assert "UTF-8" in console.post("/console/scripts", data=form, files={"file": text.encode("latin-1")}).text
 
 

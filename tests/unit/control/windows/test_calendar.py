@@ -46,7 +46,7 @@ async def test_a_url_is_followed_and_a_stale_copy_closes_the_window(
             tx, PERSON, "night", request, night.now, calendars, check=conflict.check_window
         )
     )
-    file.write_bytes(calendar("DTSTART;VALUE=DATE:20260201").encode("utf-16"))
+    file.write_bytes(calendar("DTSTART;VALUE=DATE:20260201").encode("utf-8-sig"))
     assert (await after(hours=4)).next.start[:10] == "2026-02-02"
     file.unlink()
     shown = await after(hours=1)

@@ -1,4 +1,4 @@
-"""Text is read by what the file marks; where that leaves a doubt, the line is named."""
+"""Text is read as UTF-8; the refusal of another encoding names the cause."""
 
 import ssl
 
@@ -11,7 +11,7 @@ from nanny_ops.protocol.text.text_file import decode_ical
 from tests.support.saved_file import SAVES
 
 
-@pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "utf-16", "utf-16-be", "utf-32", "old mac"])
+@pytest.mark.parametrize("save", ["linux", "mark", "windows", "notepad", "old mac"])
 def test_decode_handles_each_encoding_and_line_ending(save: str) -> None:
     assert text_file.decode(SAVES[save]("eins\nzwei: Grün\n")) == "eins\nzwei: Grün\n"
 
@@ -25,10 +25,13 @@ def test_a_carriage_return_inside_a_line_stays() -> None:
     [
         ("eins\nGrün".encode("cp1252"), "line 2 is not UTF-8; save the file as UTF-8"),
         ("eins\nzwei".encode("utf-16-le"), "line 1 has a NUL character"),
-        (b"\xff\xfea\0b", "line 1 is not UTF-16"),
+        ("eins".encode("utf-16"), "is in UTF-16, .* save it as UTF-8"),
+        ("\ufeffeins".encode("utf-16-be"), "is in UTF-16"),
+        ("eins".encode("utf-32"), "is in UTF-32"),
+        ("\ufeffeins".encode("utf-32-be"), "is in UTF-32"),
     ],
 )
-def test_an_encoding_that_is_not_marked_is_not_guessed(content: bytes, said: str) -> None:
+def test_another_encoding_is_named(content: bytes, said: str) -> None:
     with pytest.raises(ValueError, match=said):
         text_file.decode(content)
 
@@ -48,7 +51,7 @@ def test_value_rejects_a_file_with_two_lines() -> None:
 def test_pem_leaves_valid_pem_and_binary_data_unchanged() -> None:
     certificate = trustme.CA().cert_pem.bytes()
     assert text_file.pem(certificate) == certificate
-    for other in (b"\x30\x82\x01\x00\x02\x01", b"k" * 32, b"\xff\xfe\xff", b""):
+    for other in (b"\x30\x82\x01\x00\x02\x01", b"k" * 32, b"\xff\xff", b""):
         assert text_file.pem(other) == other
 
 
@@ -60,7 +63,7 @@ def test_pem_converts_der_and_windows_encodings() -> None:
         assert text_file.pem(save(certificate.decode())) == certificate
 
 
-@pytest.mark.parametrize("content", [b"\xef\xbb\xbfB\xc3\r\n \xbcro\r\n", "Büro\r\n".encode("utf-16")])
+@pytest.mark.parametrize("content", [b"\xef\xbb\xbfB\xc3\r\n \xbcro\r\n", "Büro\r\n".encode()])
 def test_decode_ical_handles_boms_and_a_fold_inside_a_character(content: bytes) -> None:
     assert decode_ical(content) == "Büro\n"
 

@@ -181,7 +181,7 @@ def test_a_faulty_policy_is_left_alone(run: Run, file: Path) -> None:
 
 
 def test_a_policy_from_windows_behind_a_link_is_changed(run: Run, file: Path) -> None:
-    file.with_name("real").write_bytes("# für uns\r\ntargets = [101]\r\n".encode("utf-16"))
+    file.with_name("real").write_bytes("# für uns\r\ntargets = [101]\r\n".encode("utf-8-sig"))
     file.symlink_to("real")
     assert run("allow", "images", "--yes")[0] == 0
     assert file.is_symlink()

@@ -45,7 +45,7 @@ def test_preview_shows_local_and_utc_times_and_blackouts(shell: Shell) -> None:
 
 def test_changing_a_window_keeps_its_calendar_and_blackouts(shell: Shell, tmp_path: Path) -> None:
     file = tmp_path / "export.ics"
-    file.write_bytes(calendar("DTSTART:20260303T100000|DURATION:PT30M").encode("utf-16"))
+    file.write_bytes(calendar("DTSTART:20260303T100000|DURATION:PT30M").encode("utf-8-sig"))
     shell(f"window change night --calendar {file} --duration 0")
     changed = json.loads(shell("window change night --time-zone UTC --blackout 2026-05-01..2026-05-03 --json"))
     assert (changed["next"]["end"], len(changed["blackouts"]["dates"])) == ("2026-03-03T10:30:00.000Z", 2)

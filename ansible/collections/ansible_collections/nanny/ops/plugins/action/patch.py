@@ -105,7 +105,11 @@ class ActionModule(ActionBase):
         )
 
     def _normalize(self, script):
-        """Convert a script's encoding and line endings for Linux, and warn if that changed it."""
+        """Convert a script's line endings for Linux, and warn if that changed it."""
+        try:
+            text.check_mark(script)
+        except ValueError as error:
+            raise AnsibleActionFail("The script cannot be read: %s." % error) from None
         try:
             plain = text.decode(script).encode()
         except ValueError:  # a script may hold other bytes

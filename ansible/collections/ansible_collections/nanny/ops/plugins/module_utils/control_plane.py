@@ -97,10 +97,13 @@ class Opener:
             try:
                 with text.readable(self._ca_file) as ca_file:
                     return make_context(cafile=ca_file, validate_certs=self._validate_certs)
-            except OSError as error:  # includes SSLError
+            except (OSError, ValueError) as error:  # includes SSLError
                 if not self._ca_file:
                     raise
-                problem = "The CA file %s cannot be used: %s." % (self._ca_file, error.strerror or error)
+                problem = "The CA file %s cannot be used: %s." % (
+                    self._ca_file,
+                    getattr(error, "strerror", None) or error,
+                )
                 advice = "Set 'ca_file' to a copy of the control plane's /etc/nanny-ops/tls/ca.pem."
                 raise ControlPlaneError("%s %s" % (problem, advice), code="unreachable") from None
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # trusts nobody: redirects are not followed
@@ -258,12 +261,13 @@ def with_token_file(options):
     if options.get("token") or not path:
         return options
     try:
-        with open(path, "rb") as file:
-            stored = json.loads(text.decode(file.read()))
+        stored = json.loads(text.read(path))
     except OSError as error:
         raise _token_file_error(path, "cannot be read: %s" % error.strerror) from None
-    except ValueError:
+    except json.JSONDecodeError:
         raise _token_file_error(path, "is not JSON") from None
+    except ValueError as error:
+        raise _token_file_error(path, "cannot be read: %s" % error) from None
     values = [stored.get(name, "") for name in ("url", "token", "ca_file")] if isinstance(stored, dict) else [None]
     if not (all(isinstance(value, str) and value.isprintable() for value in values) and all(values[:2])):
         raise _token_file_error(path, "has no valid 'url' and 'token'")

@@ -1,6 +1,6 @@
 # GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decode text files as Linux, Windows and editors save them."""
+"""Read text files in UTF-8, with or without a byte-order mark, and with any line ends."""
 
 from __future__ import annotations
 
@@ -10,26 +10,36 @@ import ssl
 import tempfile
 from contextlib import contextmanager
 
-#: Byte-order marks and their encodings; decoding drops the mark.
-MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
+#: Bytes of a token file.
+MAX_SIZE = 2**20
 #: The start of a certificate in DER, as Windows exports it.
 DER = re.compile(rb"\x30\x82..\x30[\x81\x82]", re.DOTALL)
 
 
+def check_mark(content):
+    """Raise ValueError if a file begins with the byte-order mark of another encoding than UTF-8."""
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)):
+        encoding = "UTF-32" if content.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)) else "UTF-16"
+        raise ValueError("the text is in %s, which is not supported; save it as UTF-8" % encoding)
+
+
 def decode(content):
-    """Decode a file and convert its line endings to LF. Raises ValueError, which names the line."""
-    encoding = next((name for mark, name in MARKS if content.startswith(mark)), "utf-8")
+    """Decode a file and convert its line endings to LF. Raises ValueError, which names the cause."""
+    check_mark(content)
     try:
-        return with_lf(content.decode(encoding))
+        return with_lf(content.decode("utf-8"))
     except UnicodeDecodeError as error:
-        line = error.object.count(b"\n", 0, error.start) + 1
-        raise ValueError("line %d is not %s; save the file as UTF-8" % (line, error.encoding.upper())) from None
+        line = content.count(b"\n", 0, error.start) + 1
+        raise ValueError("line %d is not UTF-8; save the file as UTF-8" % line) from None
+
+
+def read(path):
+    """Return the text of a token file. Raises OSError, and ValueError for another encoding or a larger file."""
+    with open(path, "rb") as file:
+        content = file.read(MAX_SIZE + 1)
+    if len(content) > MAX_SIZE:
+        raise ValueError("it is larger than the limit of 1 MiB")
+    return decode(content)
 
 
 def with_lf(text):
@@ -39,7 +49,8 @@ def with_lf(text):
 
 
 def pem(content):
-    """Convert certificates and keys to PEM that OpenSSL reads; other content is returned unchanged."""
+    """Convert certificates and keys to PEM that OpenSSL reads; other content stays. Raises ValueError for UTF-16."""
+    check_mark(content)
     if DER.match(content):
         return ssl.DER_cert_to_PEM_cert(content).encode()
     try:

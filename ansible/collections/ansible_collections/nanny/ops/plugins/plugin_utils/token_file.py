@@ -125,6 +125,6 @@ def _folder(source):
 
 def _read(file):
     try:
-        return text.decode(file.read_bytes()).strip()
+        return text.read(file).strip()
     except (OSError, ValueError):
         return ""

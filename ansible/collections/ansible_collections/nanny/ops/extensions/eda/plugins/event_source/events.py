@@ -238,12 +238,13 @@ def retry_after(headers: Mapping[str, str]) -> float:
 
 
 def read_authorities(ca_file: str) -> ssl.SSLContext:
-    """Return a TLS context that trusts a file in PEM or DER. OpenSSL itself opens neither DER nor UTF-16."""
+    """Return a TLS context that trusts a file in PEM or DER. OpenSSL itself does not open DER."""
     content = Path(ca_file).read_bytes()
     if DER.match(content):
         return ssl.create_default_context(cadata=content)
-    marked = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = "\n".join(content.decode("utf-16" if marked else "utf-8-sig", "ignore").splitlines())
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        raise OSError("the text is in UTF-16, which is not supported; save it as UTF-8")
+    text = "\n".join(content.decode("utf-8-sig", "ignore").splitlines())
     if "-----BEGIN CERTIFICATE-----" in text:
         return ssl.create_default_context(cadata=text.encode("ascii", "ignore").decode())
     return ssl.create_default_context(cafile=ca_file)
