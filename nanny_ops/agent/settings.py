@@ -2,7 +2,7 @@
 
 import ipaddress
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
@@ -24,6 +24,11 @@ CREDENTIALS_ENV, CREDENTIAL = "CREDENTIALS_DIRECTORY", "nanny-agent."
 CREDENTIAL_STORE = Path("/etc/credstore")
 #: Maximum size of a secret's file in bytes.
 SECRET_CAP = 16 * 1024
+#: The kinds of strings that have a form, and may be written in any case.
+_TYPES = {
+    "digest": toml_file.matching("|[0-9a-f]{64}", "64 hex digits, with or without colons"),
+    "level": toml_file.matching("|".join(LEVELS), f"one of {', '.join(LEVELS)}"),
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -198,7 +203,7 @@ def load(
         {"url": environ.get("NANNY_URL", "")},
     )
     raw = {row.name: next((layer[row.name] for layer in layers if row.name in layer), row.default) for row in SETTINGS}
-    values = {row.name: _CHECKS[row.kind](row, raw[row.name]) for row in SETTINGS}
+    values = {row.name: _read(row, raw[row.name]) for row in SETTINGS}
     if needs_url and not values["url"]:
         advice = f'write url = "https://HOST:PORT" into {named or default_file}'
         raise SettingsError(f"The address of the control plane is missing: {advice}, or set NANNY_URL.")
@@ -282,38 +287,24 @@ def _label(row: Setting) -> str:
     return f"{row.env} ({row.key})"
 
 
-def _text(row: Setting, value: Any) -> str:
-    if not isinstance(value, str):
-        raise SettingsError(f"{_label(row)} must be a string.")
-    return value.strip()
+def _read(row: Setting, value: Any) -> Any:
+    kind = toml_file.number(*row.bounds) if any(row.bounds) else _TYPES.get(row.kind, toml_file.TEXT)
+    try:
+        found = toml_file.convert(_normalized(row.kind, value) if isinstance(value, str) else value, kind)
+    except ValueError as error:
+        given = f", not '{value}'" if row.kind in {"seconds", "count", "level"} else ""  # others may hold a secret
+        raise SettingsError(f"{_label(row)} {error}{given}.") from None
+    return _url(row, found.rstrip("/")) if row.kind == "url" else found
 
 
-def _number(row: Setting, value: Any) -> int:
-    low, high = row.bounds
-    written = value if isinstance(value, str) else str(value)
-    if row.kind == "seconds" and isinstance(value, str) and (seconds := duration.parse(value)) is not None:
-        written = str(seconds).removesuffix(".0")
-    if isinstance(value, bool) or not re.fullmatch(r"[0-9]{1,12}", written.strip()) or not low <= int(written) <= high:
-        raise SettingsError(f"{_label(row)} must be a whole number from {low} to {high}, not '{value}'.")
-    return int(written)
+def _normalized(kind: Kind, text: str) -> str:
+    if kind == "seconds" and (seconds := duration.parse(text)) is not None:
+        return str(seconds).removesuffix(".0")
+    text = text.strip().lower() if kind in _TYPES else text.strip()
+    return text.replace(":", "") if kind == "digest" else text
 
 
-def _digest(row: Setting, value: Any) -> str:
-    digest = _text(row, value).replace(":", "").lower()
-    if digest and not re.fullmatch(r"[0-9a-f]{64}", digest):
-        raise SettingsError(f"{_label(row)} must be 64 hex digits, with or without colons.")
-    return digest
-
-
-def _level(row: Setting, value: Any) -> str:
-    level = _text(row, value).lower()
-    if level not in LEVELS:
-        raise SettingsError(f"{_label(row)} must be one of {', '.join(LEVELS)}, not '{value}'.")
-    return level
-
-
-def _url(row: Setting, value: Any) -> str:
-    url = _text(row, value).rstrip("/")
+def _url(row: Setting, url: str) -> str:
     if not url:
         return ""
     try:
@@ -328,15 +319,3 @@ def _url(row: Setting, value: Any) -> str:
     if parts.scheme == "http" and not is_loopback(host):
         raise SettingsError(f"{_label(row)} uses http for {host}; http is allowed for loopback addresses only.")
     return url
-
-
-_CHECKS: dict[Kind, Callable[[Setting, Any], Any]] = {
-    "url": _url,
-    "path": _text,
-    "text": _text,
-    "secret": _text,
-    "seconds": _number,
-    "count": _number,
-    "digest": _digest,
-    "level": _level,
-}

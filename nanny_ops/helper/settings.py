@@ -2,7 +2,9 @@
 
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Any
+
+from msgspec import Meta
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.helper import file_ownership
@@ -11,6 +13,12 @@ from nanny_ops.machine.procedure.access import JobAccess
 from nanny_ops.protocol.text import text_file, toml_file
 
 DEFAULT_FILE = Path("/etc/nanny-ops/helper.toml")
+#: By kind of setting: the type in the file, and the class in :class:`Settings`.
+_TYPES: dict[str, tuple[Any, type]] = {
+    "text": (Annotated[str | int, Meta(description="a string")], str),
+    "path": (toml_file.matching("/.*", "an absolute path"), Path),
+    "seconds": (toml_file.number(1, 3600), int),
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,15 +126,8 @@ def _table(path: Path, *, must_exist: bool) -> dict[str, Any]:
 
 
 def _read(row: Setting, value: Any) -> Any:
-    if row.kind == "seconds":
-        value = toml_file.unquoted(value)
-        if not isinstance(value, int) or isinstance(value, bool) or not 1 <= value <= 3600:
-            raise SettingsError(f"'{row.key}' must be a whole number from 1 to 3600.")
-        return value
-    if not isinstance(value, str | int) or isinstance(value, bool):
-        raise SettingsError(f"'{row.key}' must be a string.")
-    if row.kind != "path":
-        return str(value)
-    if not str(value).startswith("/"):
-        raise SettingsError(f"'{row.key}' must be an absolute path.")
-    return Path(str(value))
+    kind, make = _TYPES[row.kind]
+    try:
+        return make(toml_file.convert(value, kind))
+    except ValueError as error:
+        raise SettingsError(f"'{row.key}' {error}.") from None

@@ -1,11 +1,12 @@
 """What this machine's owner allows; the control plane cannot widen it."""
 
-import re
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import dataclass, field, fields, replace
 from datetime import datetime
 from pathlib import Path
-from typing import Any, get_args
+from typing import Annotated, Any, get_args
+
+from msgspec import Meta
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.patch_scripts import shipped
@@ -30,6 +31,7 @@ from nanny_ops.protocol.rollback import permitting_operation
 from nanny_ops.protocol.text import text_file, toml_file
 from nanny_ops.protocol.text.times import Times
 from nanny_ops.protocol.text.times import parse as parse_times
+from nanny_ops.protocol.text.toml_file import SWITCH, matching
 
 HOST = "host"
 #: Default path of the policy file.
@@ -236,7 +238,7 @@ def load(path: str) -> Policy:
     for key in table:
         if key not in known:
             raise SettingsError(f"'{key}' in {path} is not part of a policy; use {', '.join(sorted(known))}.")
-    values = {key: _read(path, key, value) for key, value in table.items()}
+    values = {key: _read(f"'{key}' in {path}", key, value) for key, value in table.items()}
     if "times" in values:
         values["times"] = _times(path, values["times"], values.get("time_zone", ""))
     elif "time_zone" in values:
@@ -293,93 +295,49 @@ def _times(path: str, texts: list[str], zone: str) -> Times:
         raise SettingsError(f"'times' in {path}: {error.message}") from error
 
 
-def _read(path: str, key: str, value: Any) -> Any:
-    reader: Callable[[str, str, Any], Any] = _READERS.get(key, _strings)
-    return reader(path, key, value)
+def _read(name: str, key: str, value: Any) -> Any:
+    if key in _ENTRIES:
+        words = (str(item).strip().lower() for item in _convert(name, value, _WORDS))
+        return frozenset(_convert(f"Each entry of {name}", word, _ENTRIES[key]) for word in words)
+    if key == "folders":
+        return _folders(name, _convert(name, value, _TEXTS))
+    return _convert(name, str(value).strip().lower() if key == "signatures" else value, _VALUES.get(key, SWITCH))
 
 
-def _mode(path: str, key: str, value: Any) -> str:
-    word = str(value).strip().lower()
-    if word not in (ANY_KEY, OFFLINE):
-        raise SettingsError(f'\'{key}\' in {path} must be "{ANY_KEY}" or "{OFFLINE}".')
-    return word
+def _convert(name: str, value: Any, kind: Any) -> Any:
+    try:
+        return toml_file.convert(value, kind)
+    except ValueError as error:
+        raise SettingsError(f"{name} {error}, not {value!r}.") from None
 
 
-def _count(path: str, key: str, value: Any) -> int:
-    value = toml_file.unquoted(value)
-    if not isinstance(value, int) or isinstance(value, bool) or not 1 <= value <= MAX_SIGNERS:
-        raise SettingsError(f"'{key}' in {path} must be a whole number from 1 to {MAX_SIGNERS}.")
-    return value
-
-
-def _text(path: str, key: str, value: Any) -> str:
-    if not isinstance(value, str):
-        raise SettingsError(f"'{key}' in {path} must be a string.")
-    return value
-
-
-def _texts(path: str, key: str, value: Any) -> list[str]:
-    if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
-        raise SettingsError(f"'{key}' in {path} must be a list of strings.")
-    return value
-
-
-def _folders(path: str, key: str, value: Any) -> frozenset[str]:
-    folders = frozenset(text.removesuffix("/") or text for text in _texts(path, key, value))
+def _folders(name: str, texts: list[str]) -> frozenset[str]:
+    folders = frozenset(text.removesuffix("/") or text for text in texts)
     for folder in sorted(folders):
         if not FOLDER.fullmatch(folder):
-            raise SettingsError(f"'{key}' in {path} cannot have '{folder}'; write {FOLDER_FORM}.")
+            raise SettingsError(f"{name} cannot have '{folder}'; write {FOLDER_FORM}.")
     if len(folders) > MAX_FOLDERS:
-        raise SettingsError(f"'{key}' in {path} may have {MAX_FOLDERS} entries; name a folder above several.")
+        raise SettingsError(f"{name} may have {MAX_FOLDERS} entries; name a folder above several.")
     return folders
 
 
-def _boolean(path: str, key: str, value: Any) -> bool:
-    value = toml_file.unquoted(value)
-    if not isinstance(value, bool):
-        raise SettingsError(f"'{key}' in {path} must be true or false.")
-    return value
-
-
-def _strings(path: str, key: str, value: Any) -> frozenset[str]:
-    if not isinstance(value, list) or not all(isinstance(item, str | int) for item in value):
-        raise SettingsError(f"'{key}' in {path} must be a list of strings or numbers.")
-    words = frozenset(str(item).strip().lower() for item in value)
-    shape, example = _SHAPES[key]
-    for word in sorted(words):
-        if not shape.fullmatch(word):
-            raise SettingsError(f"'{key}' in {path} does not know '{word}'; write {example}.")
-    return words
-
-
-_TARGET = (re.compile(f"{HOST}|[1-9][0-9]{{0,8}}"), f'"{HOST}" or the number of a guest')
+_TEXTS = Annotated[list[str], Meta(description="a list of strings")]
+_WORDS = Annotated[list[str | int], Meta(description="a list of strings or numbers")]
+_TARGET = matching(f"{HOST}|[1-9][0-9]{{0,8}}", f'"{HOST}" or the number of a guest')
 #: Valid entries of each list. An entry that can never match would forbid what the owner meant to allow.
-_SHAPES = {
-    "operations": (
-        re.compile("|".join(OPERATIONS)),
-        " or ".join(f'"{operation}"' for operation in OPERATIONS),
-    ),
-    "commands": (re.compile("[a-z][a-z0-9_-]{0,63}"), "names that 'nanny-agent policy show --commands' lists"),
-    "modes": (re.compile("dry-run|apply"), '"dry-run" or "apply"'),
+_ENTRIES = {
+    "operations": matching("|".join(OPERATIONS), " or ".join(f'"{operation}"' for operation in OPERATIONS)),
+    "commands": matching("[a-z][a-z0-9_-]{0,63}", "a name that 'nanny-agent policy show --commands' lists"),
+    "modes": matching("dry-run|apply", '"dry-run" or "apply"'),
     "targets": _TARGET,
     "read_only": _TARGET,
-    "own_scripts": (re.compile(f"{GUESTS}|{HOST}"), f'"{GUESTS}" or "{HOST}", or [] for neither'),
-    "scripts": (re.compile("[0-9a-f]{64}"), "the SHA-256 of a script, in hex"),
+    "own_scripts": matching(f"{GUESTS}|{HOST}", f'"{GUESTS}" or "{HOST}" ([] allows neither)'),
+    "scripts": matching("[0-9a-f]{64}", "the SHA-256 of a script, in hex"),
 }
-_READERS: dict[str, Callable[[str, str, Any], Any]] = {
-    "folders": _folders,
-    "signatures": _mode,
-    "threshold": _count,
-    "times": _texts,
-    "time_zone": _text,
-    "dry_runs_anytime": _boolean,
-    "offline_windows": _boolean,
-    "ordered_rollbacks": _boolean,
-    "downgrades": _boolean,
-    "host_downgrades": _boolean,
-    "kernel_trials": _boolean,
-    "images": _boolean,
-    "updaters": _boolean,
-    "rehearsals": _boolean,
-    "bind_snapshots": _boolean,
+#: The types of the other keys that are no switches.
+_VALUES = {
+    "signatures": matching(f"{ANY_KEY}|{OFFLINE}", f'"{ANY_KEY}" or "{OFFLINE}"'),
+    "threshold": toml_file.number(1, MAX_SIGNERS),
+    "times": _TEXTS,
+    "time_zone": toml_file.TEXT,
 }

@@ -3,7 +3,9 @@
 import re
 import tomllib
 from collections.abc import Collection
-from typing import Any
+from typing import Annotated, Any, get_args
+
+import msgspec
 
 from nanny_ops.protocol.text import text_file
 
@@ -11,6 +13,9 @@ from nanny_ops.protocol.text import text_file
 MAX_NUMBER = 12
 #: The words for both positions of a switch.
 SWITCHES = {"true": True, "on": True, "false": False, "off": False}
+#: Types for :func:`convert`.
+TEXT = Annotated[str, msgspec.Meta(description="a string")]
+SWITCH = Annotated[bool, msgspec.Meta(description="true or false")]
 _PLACE = re.compile(r"at line (\d+)")
 #: Patterns of invalid lines and what to do about them; the first match is used.
 _ADVICE = (
@@ -51,6 +56,28 @@ def unquoted(value: Any) -> Any:
     if word.isascii() and word.isdecimal() and len(word) <= MAX_NUMBER:
         return int(word)
     return SWITCHES.get(word, value)
+
+
+def number(low: int, high: int) -> Any:
+    """Return the type of a whole number within bounds."""
+    return Annotated[int, msgspec.Meta(ge=low, le=high, description=f"a whole number from {low} to {high}")]
+
+
+def matching(pattern: str, description: str) -> Any:
+    """Return the type of a string that matches a pattern as a whole."""
+    return Annotated[str, msgspec.Meta(pattern=rf"\A(?:{pattern})\Z", description=description)]
+
+
+def convert(value: Any, kind: Any) -> Any:
+    """Return a value as a type that is annotated with its description; numbers and switches may be in quotes.
+
+    Raises ValueError, which says what the value must be, and never repeats it.
+    """
+    base, meta = get_args(kind)
+    try:
+        return msgspec.convert(unquoted(value) if base in (int, bool) else value, kind)
+    except msgspec.ValidationError:
+        raise ValueError(f"must be {meta.description}") from None
 
 
 def _advice(text: str, error: str) -> str:

@@ -230,3 +230,19 @@ def test_images_updaters_and_rehearsals_each_need_their_own_key(key: str) -> Non
         "rehearsals": policy.refuses_rehearsals(),
     }
     assert [name for name, refusal in refusals.items() if not refusal] == [key]
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ('modes = ["apply", "aply"]', """Each entry of 'modes' in .* must be "dry-run" or "apply", not 'aply'"""),
+        ("targets = 101", "'targets' in .* must be a list of strings or numbers, not 101"),
+        ('images = "1"', "'images' in .* must be true or false, not '1'"),
+        ('threshold = "on"', "'threshold' in .* must be a whole number from 1 to 16, not 'on'"),
+    ],
+)
+def test_a_refusal_names_the_key_and_what_it_takes(tmp_path: Path, text: str, said: str) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(text)
+    with pytest.raises(SettingsError, match=said):
+        load(str(file))
