@@ -9,6 +9,7 @@ from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions.period import Period
 from nanny_ops.machine.procedure.regressions.symptom import stamp
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.machine.procedure.version_order import is_newer
 from nanny_ops.protocol.image_name import as_package, is_image
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -92,17 +93,6 @@ def _runs(lines: list[str]) -> list[Run]:
                 runs.append(Run(number(began), number(ended), installer, user.strip("-")[:32], upgrades))
                 upgrades = {}
     return runs
-
-
-def is_newer(version: str, other: str) -> bool:
-    """Return whether a version follows another. It is close to the order of dpkg and rpm; the agent has neither."""
-    return _order(version) > _order(other)
-
-
-def _order(version: str) -> list[tuple[int, int, str]]:
-    ranks = {"~": 0, "": 1, "-": 2}  # the empty part is the end
-    parts = re.findall(r"[0-9]+|[^0-9]|$", version if ":" in version else f"0:{version}")
-    return [(ranks.get(part, 3 if part.isalnum() else 4), number(part), part) for part in parts]
 
 
 def bare(package: str) -> str:

@@ -13,6 +13,7 @@ from nanny_ops.machine.procedure.regressions import changes, events
 from nanny_ops.machine.procedure.regressions.changes import Changes, Run
 from nanny_ops.machine.procedure.regressions.period import OBSERVED, ObservedPatch, Period, running_since_before
 from nanny_ops.machine.procedure.regressions.symptom import stamp
+from nanny_ops.machine.procedure.version_order import is_newer
 from nanny_ops.protocol.regression import MAX_ENTRIES, UNATTENDED, ForeignUpdate, SuspectedUpdate
 
 #: Seconds that the scripts of a package are taken to run around its unpacking, if no log tells.
@@ -44,7 +45,7 @@ def _runs(period: Period, found: Changes, own: Collection[str]) -> Iterator[Run]
             continue
         if logged and logged.began - 1 <= time <= logged.ended:
             yield replace(logged, began=min(logged.began, time), upgrades={name: logged.upgrades[name]})
-        elif earlier and changes.is_newer(version, earlier):
+        elif earlier and is_newer(version, earlier):
             yield Run(time - MARGIN, min(time + MARGIN, found.time), upgrades={name: (earlier, version)})
 
 

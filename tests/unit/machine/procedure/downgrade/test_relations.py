@@ -1,7 +1,7 @@
 """The node works out which updates need each other; the real dpkg and apt are the reference."""
 
 import subprocess
-from itertools import combinations, product
+from itertools import combinations
 from pathlib import Path
 
 import pytest
@@ -78,29 +78,6 @@ def test_a_package_outside_the_recent_updates_can_block_a_downgrade(
     system.install("other", "1", other)
     system.install("removed", "1", state="deinstall ok config-files")
     assert read(system, {"app": (old, "")})["app"].blocked_by == blocked_by
-
-
-@pytest.mark.process
-def test_versions_are_ordered_as_by_dpkg() -> None:
-    versions = [
-        "1",
-        "1-0",
-        "1.0",
-        "1.00~rc1",
-        "1.0a",
-        "1.0+b1",
-        "1.0-1~bpo1",
-        "1.0-1",
-        "1.0-1-2",
-        "1.10",
-        "1:0.1",
-        "1~",
-    ]
-    pairs = list(product(versions, repeat=2))
-    script = "".join(f"dpkg --compare-versions {one} lt {other}; echo $?\n" for one, other in pairs)
-    need_program("dpkg")
-    codes = subprocess.run(["/bin/sh", "-c", script], check=True, capture_output=True, text=True).stdout.split()
-    assert [relations.compare(*pair) < 0 for pair in pairs] == [code == "0" for code in codes]
 
 
 def test_needs_stays_unknown_until_a_job_can_read_the_relations(guest: AptGuest) -> None:

@@ -137,15 +137,6 @@ def test_each_check_asks_apt_for_the_way_back_until_it_was_taken(guest: Guest) -
     assert guest.firm()[JOB].state == ENDED
 
 
-@pytest.mark.parametrize(
-    "pair", ["1.9 1.10", "1~rc1 1", "9 1:1", "1.2-9 1.2.1-1", "1-9 1-9+deb12u1", "1.1-2 1.1a-1", "1-2.el9 1-2.el9_1"]
-)
-def test_the_order_of_versions(pair: str) -> None:
-    old, new = pair.split()
-    assert changes.is_newer(new, old)
-    assert not changes.is_newer(old, new)
-
-
 def test_the_script_reads_the_history_of_apt(tmp_path: Path) -> None:
     now = int(time.time())
     at = time.strftime("%F  %T", time.gmtime(now))
