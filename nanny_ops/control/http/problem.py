@@ -53,6 +53,7 @@ INSTEAD = {
 UNKNOWN_FIELD = frozenset({"unexpected_keyword_argument", "extra_forbidden"})
 #: Errors of a body that does not say which of several records it is.
 UNION_TAGS = {"union_tag_invalid", "union_tag_not_found"}
+TOO_DEEP = "The JSON of the body is nested too deeply; send at most 200 levels of lists and objects."
 NOT_JSON = "body: must be a JSON object, sent with the header 'Content-Type: application/json'."
 #: Outside the chat and operator APIs, released clients know these errors by their general codes.
 GENERAL_CODES = {
@@ -186,11 +187,18 @@ def from_error(error: ValidationError) -> BadRequest:
     return from_validation(list(error.errors(include_url=False, include_context=False)))
 
 
+def invalid_json(reason: str) -> BadRequest:
+    """Return the refusal of a body that pydantic's parser has rejected; its errors differ only in their text."""
+    if "recursion limit" in reason:
+        return BadRequest(TOO_DEEP)
+    return BadRequest("The body is not valid JSON.")
+
+
 def from_validation(errors: list[Any], body_fields: Sequence[str] = ()) -> BadRequest:
     """Turn pydantic's list into one sentence that names the first field, with all of them in the details."""
     first = errors[0]
     if first["type"] == "json_invalid":
-        return BadRequest("The body is not valid JSON.")
+        return invalid_json(first["msg"])
     if first["type"] in UNION_TAGS and "'action'" in first["msg"]:
         return UnknownAction(f"action: {_problem(first)}")
     fields = [{"field": _field(item), "problem": _problem(item)} for item in errors[:20]]
@@ -261,6 +269,8 @@ async def _framework(request: Request, error: Exception) -> JSONResponse:
         408: BodyLate(),
         413: TooLarge(),
     }
+    if isinstance(error.__cause__, RecursionError):  # FastAPI's parser of bodies
+        return render(request, BadRequest(TOO_DEEP))
     found = named.get(error.status_code) or (BadRequest(str(error.detail)) if error.status_code < 500 else Internal())
     response = render(request, found)
     for name, value in (error.headers or {}).items():

@@ -10,7 +10,7 @@ from pydantic_core import from_json
 from starlette.types import Message, Receive
 
 from nanny_ops.control.http.body_limit import BodyLimit
-from nanny_ops.control.http.problem import from_error
+from nanny_ops.control.http.problem import from_error, invalid_json
 from nanny_ops.errors import BadRequest, BodyLate, TooLarge, UnknownAction, ValidationFailed
 
 T = TypeVar("T")
@@ -139,8 +139,8 @@ def check_json(raw: bytes) -> None:
     """Raise BadRequest for a body that is empty or not JSON in UTF-8, or that has a lone surrogate."""
     try:
         from_json(raw)
-    except ValueError:
-        raise BadRequest("The body is not valid JSON.") from None
+    except ValueError as error:
+        raise invalid_json(str(error)) from None
 
 
 def refuse_actions(raw: bytes) -> None:

@@ -40,3 +40,11 @@ def test_a_patch_is_json_whatever_its_content_type(fleet: TestClient, kind: str 
 def test_a_patch_that_is_not_json_is_a_bad_request(fleet: TestClient, body: bytes) -> None:
     answer = fleet.post("/api/patches", content=body)
     assert (answer.status_code, answer.json()["error"]["message"]) == (400, "The body is not valid JSON.")
+
+
+@pytest.mark.parametrize("path", ["/api/patches", "/api/rollouts", "/api/windows"])
+def test_a_body_that_is_nested_too_deeply_is_told_so(fleet: TestClient, path: str) -> None:
+    body = b'{"name": ' + b"[" * 5000 + b"]" * 5000 + b"}"
+    answer = fleet.post(path, content=body, headers={"Content-Type": "application/json"})
+    assert answer.status_code == 400
+    assert "nested too deeply; send at most 200 levels" in answer.json()["error"]["message"]
