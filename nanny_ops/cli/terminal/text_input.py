@@ -50,52 +50,22 @@ def read_script(path: Path, limit: int = MAX_INPUT) -> str:
 
 def read_object(path: Path) -> dict[str, Any]:
     """Return the JSON object or YAML mapping of a file. Raises SettingsError."""
-    text = read(path)
-    try:
-        found = json.loads(text, parse_constant=_reject_constant, object_pairs_hook=_once)
-    except json.JSONDecodeError:
-        found = _read_yaml(path, text)
-    except ValueError as error:
-        raise SettingsError(f"{path}: {error}.") from error
-    if not isinstance(found, dict):
-        raise SettingsError(f"{path} holds no variables; write 'name: value' lines, or a JSON object.")
-    return found
-
-
-def _read_yaml(path: Path, text: str) -> Any:
-    """Return what a YAML file holds, with dates as texts. Raises SettingsError."""
     import yaml  # a tenth of a second, for this alone
 
-    class Loader(yaml.SafeLoader):  # type: ignore[misc]  # PyYAML has no types
-        """Rejects duplicate keys."""
-
-        def construct_mapping(self, node: Any, deep: bool = False) -> Any:
-            _once([(key.value, value) for key, value in node.value])
-            return super().construct_mapping(node, deep)
-
-    Loader.yaml_implicit_resolvers = {
-        sign: [resolver for resolver in resolvers if resolver[0] != "tag:yaml.org,2002:timestamp"]
-        for sign, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
-    }
-    text = re.sub(r"[ \t]+$", "", text, flags=re.MULTILINE)  # PyYAML refuses a tab there
+    text = re.sub(r"[ \t]+$", "", read(path), flags=re.MULTILINE)  # PyYAML refuses a tab there
     try:
-        return yaml.load(text, Loader)  # noqa: S506  a safe loader
+        try:
+            found = json.loads(text)  # PyYAML refuses JSON that is indented by tabs, and takes 1e3 for a text
+        except json.JSONDecodeError:
+            found = yaml.safe_load(text)
+        found = json.loads(json.dumps(found, default=str, allow_nan=False))  # dates become texts
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
         raise SettingsError(f"{path}, line {line}: {error.problem}; this is neither YAML nor JSON.") from error
-    except (yaml.YAMLError, ValueError, TypeError) as error:
+    except (yaml.YAMLError, ValueError, TypeError, RecursionError) as error:
         raise SettingsError(f"{path}: {error}.") from error
-
-
-def _reject_constant(word: str) -> Any:
-    raise ValueError(f"{word} is not a number in JSON")
-
-
-def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    found = dict(pairs)
-    if len(found) < len(pairs):
-        names = [name for name, _ in pairs]
-        raise ValueError(f"'{next(name for name in names if names.count(name) > 1)}' is given twice; keep one")
+    if not isinstance(found, dict):
+        raise SettingsError(f"{path} holds no variables; write 'name: value' lines, or a JSON object.")
     return found
 
 

@@ -51,6 +51,11 @@ def test_variables_are_an_object(tmp_path: Path, save: str) -> None:
     assert text_input.read_object(saved(tmp_path, SAVES[save]('{\n"ort": "Köln"\n}\n'))) == {"ort": "Köln"}
 
 
+@pytest.mark.parametrize("text", ['{\n\t"a": 1e3\n}', "a: 1\na: 1000\n"])
+def test_variables_are_read_as_ansible_reads_them(tmp_path: Path, text: str) -> None:
+    assert text_input.read_object(saved(tmp_path, text.encode())) == {"a": 1000}
+
+
 @pytest.mark.parametrize("save", SAVES)
 def test_variables_may_be_yaml(tmp_path: Path, save: str) -> None:
     text = "# of the site\nort: Köln\nsince: 2026-01-31\nports: [80, 443]\nnested:\n  web: true\n"
@@ -62,10 +67,8 @@ def test_variables_may_be_yaml(tmp_path: Path, save: str) -> None:
     ("text", "said"),
     [
         ('{"a": 1,\n"b"\n: [}', "line 3: .*neither YAML nor JSON"),
-        ("a: 1\na: 2\n", "'a' is given twice"),
         ("a: b: c\n", "line 1: "),
-        ('{"a": 1, "a": 2}', "'a' is given twice"),
-        ('{"a": NaN}', "NaN is not a number"),
+        ('{"a": NaN}', "not JSON compliant"),
         ("[1]", "no variables; write"),
     ],
 )
