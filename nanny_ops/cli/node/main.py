@@ -66,7 +66,7 @@ from nanny_ops.errors import (
 from nanny_ops.machine.dispatch.perform import perform
 from nanny_ops.machine.interface.verbs import DescribeHost, HostFacts
 from nanny_ops.machine.launch.job_store import FOLDER
-from nanny_ops.machine.system import allocator, readiness
+from nanny_ops.machine.system import readiness
 from nanny_ops.machine.trust import pinned_keys
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
 from nanny_ops.machine.trust.policy import Policy
@@ -322,7 +322,6 @@ def _facts(facts: HostFacts) -> dict[str, Any]:
 
 def _serve(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
     del options
-    allocator.limit_heap()
     effective = replace(
         dependencies,
         notify=partial(readiness.notify, environ=os.environ),

@@ -1,12 +1,11 @@
 """What a service may do within a transaction."""
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from operator import itemgetter
 from typing import Any, TypeVar, cast
 
-from sqlalchemy import ColumnElement, Connection, Executable, Insert, Result, Select, Table, func, select, text
+from sqlalchemy import ColumnElement, Connection, Executable, Result, Select, Table, func, select, text
 
 from nanny_ops.control.db.audit_actor import SYSTEM, Caller
 from nanny_ops.control.db.topic import Topic
@@ -15,8 +14,6 @@ T = TypeVar("T")
 K = TypeVar("K", bound=tuple[Any, ...])
 #: A prebuilt statement with one row of parameters.
 RowWrite = tuple[Executable, Mapping[str, Any]]
-#: Rows for which it pays to compile a statement again.
-MANY_ROWS = 100
 #: Rows of a stream that are fetched at once.
 STREAMED_ROWS = 5000
 _LOCK = text("SELECT pg_advisory_xact_lock(hashtextextended(:key, 0))")
@@ -108,7 +105,7 @@ class Tx:
         try:
             yield
             for statement, rows in self._held.values():
-                _execute_many(self.connection, statement, rows)
+                self.connection.execute(statement, rows)
         finally:
             last, self._held, self._last = self._last, None, {}
             if not self.only_reads:
@@ -135,23 +132,6 @@ class Tx:
         if self.only_reads or self.connection.dialect.name == "sqlite":
             return query  # not a copy, whose key in the cache of compiled statements would be computed again
         return query.with_for_update(skip_locked=pass_over, of=of)
-
-
-def _execute_many(connection: Connection, statement: Executable, rows: Sequence[Mapping[str, Any]]) -> None:
-    """Convert many new rows for SQLite by columns: row by row it takes half as long as storing them."""
-    if len(rows) >= MANY_ROWS and connection.dialect.name == "sqlite" and isinstance(statement, Insert):
-        dialect = connection.dialect
-        compiled = statement.compile(dialect=dialect, column_keys=list(rows[0]))
-        names = compiled.positiontup or []
-        if set(names) == set(rows[0]):  # the statement adds no values or defaults of its own
-            columns = []
-            for name in names:
-                convert = compiled.binds[name].type.dialect_impl(dialect).bind_processor(dialect)
-                values = map(itemgetter(name), rows)
-                columns.append(map(convert, values) if convert else values)
-            connection.exec_driver_sql(compiled.string, list(zip(*columns, strict=True)))
-            return
-    connection.execute(statement, rows)
 
 
 def has_prefix(column: ColumnElement[str], kind: str, typed: str) -> ColumnElement[bool]:

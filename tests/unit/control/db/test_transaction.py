@@ -7,7 +7,6 @@ from sqlalchemy import JSON, Boolean, Column, Integer, MetaData, String, Table, 
 
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import revoked_tokens
-from nanny_ops.control.db.transaction import MANY_ROWS
 from nanny_ops.protocol.text.clock import EPOCH
 
 ADD = insert(revoked_tokens).values(jti=bindparam("jti"), expires_at=EPOCH)
@@ -92,11 +91,11 @@ def test_many_rows_are_stored_as_single_ones_are(database: Database, default: st
     def write(tx: Tx) -> list[tuple[Any, ...]]:
         table.create(tx.connection)
         with tx.together():
-            for number in range(MANY_ROWS):
+            for number in range(100):
                 tx.execute(add, {"body": {"a": [number]} if number else None, "number": number, "flag": number > 1})
         found = [tuple(row) for row in tx.connection.execute(select(table).order_by(table.c.number))]
         table.drop(tx.connection)
         return found
 
-    expected = [(number, number > 1, {"a": [number]} if number else None, default) for number in range(MANY_ROWS)]
+    expected = [(number, number > 1, {"a": [number]} if number else None, default) for number in range(100)]
     assert database.write_now(write) == expected
