@@ -2,8 +2,11 @@
 
 import subprocess
 import sys
+from collections.abc import Iterator
 
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from tests.support import durations, suite, tiers
 from tests.support.lanes import Lane
@@ -72,10 +75,28 @@ def test_a_unit_test_is_quick_unless_it_is_recorded_as_slow_or_needs_more(monkey
     assert not is_quick("tests/unit/moved/test_new.py::test_slow[1]", [])
     assert is_quick("tests/unit/test_new.py::test_slow[1]", ["safeguard"])
     assert is_quick("tests/unit/test_new.py::test_slow[1]", ["safeguard", "process"])
+    assert is_quick("tests/unit/test_new.py::test_slow[few]", ["few_examples"])
+    assert not is_quick("tests/unit/test_new.py::test_slow[few]", ["few_examples", "postgres"])
     assert not is_quick("tests/unit/test_new.py::test_new", ["process"])
     assert not is_quick("tests/unit/test_new.py::test_slow[postgres]", ["safeguard", "postgres"])
     assert not is_quick("tests/unit/test_new.py::test_new", ["postgres"])
     assert not is_quick("tests/e2e/test_new.py::test_new", [])
+
+
+@pytest.fixture(scope="module")
+def example_numbers() -> Iterator[list[int]]:
+    found: list[int] = []
+    yield found
+    assert len(found) == tiers.FEW_EXAMPLES
+
+
+@pytest.mark.few_examples
+@settings(max_examples=500, database=None)
+@given(number=st.integers())
+def test_the_quick_case_of_a_property_has_few_examples(example_numbers: list[int], number: int) -> None:
+    """The limit is set through a private attribute of Hypothesis, which an update may ignore."""
+    example_numbers.append(number)
+    assert len(example_numbers) <= tiers.FEW_EXAMPLES
 
 
 def test_postgres_repeats_one_slow_test_of_each_file_and_all_of_orders(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,10 +1,12 @@
 """Mark the tests that are quick, are repeats or belong to a shard, and choose the order in which the files begin."""
 
+import math
 import os
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Generator, Iterable
 
 import pytest
+from hypothesis import is_hypothesis_test, settings
 
 from tests.support import durations
 from tests.support.released import LAST_RELEASE, RELEASED
@@ -87,6 +89,8 @@ ONLY_IN_FULL = {
 }
 #: Leases and locks differ between the databases, so all tests here are repeated on PostgreSQL.
 ORDERS = "tests/unit/control/orders/"
+#: A slow property test also runs in ``./run test``, with a tenth of its examples, and at most with this many.
+FEW_EXAMPLES = 10
 
 
 def is_full() -> bool:
@@ -107,11 +111,34 @@ def suite_of(nodeid: str) -> str:
 def is_quick(nodeid: str, marks: Collection[str]) -> bool:
     """Return whether ``./run test`` has a test.
 
-    A unit test is quick until it is found slow; that of a safeguard stays quick.
+    A unit test is quick until it is found slow. A safeguard and a few examples of a property stay quick.
     """
     if durations.can_be_quick(nodeid, marks):
-        return "safeguard" in marks or durations.function_of(nodeid) not in RECORDED.functions
+        return (
+            "safeguard" in marks or "few_examples" in marks or durations.function_of(nodeid) not in RECORDED.functions
+        )
     return nodeid in REAL
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Give a property test that is only too slow to be quick two cases: a few examples, and all of them."""
+    nodeid, marks = metafunc.definition.nodeid, {mark.name for mark in metafunc.definition.iter_markers()}
+    if is_hypothesis_test(metafunc.function) and durations.can_be_quick(nodeid, marks) and not is_quick(nodeid, marks):
+        metafunc.fixturenames.append("examples")
+        metafunc.parametrize("examples", [pytest.param("few", marks=pytest.mark.few_examples), "all"])
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> Generator[None, object, object]:
+    """Limit the examples of a case that is marked ``few_examples``."""
+    with pytest.MonkeyPatch.context() as patch:
+        if pyfuncitem.get_closest_marker("few_examples"):
+            # Hypothesis has no public way to change the settings of a test, and a profile yields to @settings.
+            name = "_hypothesis_internal_use_settings"
+            usual = getattr(pyfuncitem.function, name)
+            few = min(FEW_EXAMPLES, math.ceil(usual.max_examples / 10))
+            patch.setattr(pyfuncitem.function, name, settings(usual, max_examples=few))
+        return (yield)
 
 
 def rank(nodeid: str) -> tuple[bool, float]:

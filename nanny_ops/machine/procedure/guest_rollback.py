@@ -230,7 +230,7 @@ class GuestRollback:
 
     def _check_room_beside_wiped(self, guest: Guest, disks: list[str]) -> None:
         """Raise PoolShort if new volumes do not fit beside the old ones; the task would leave the VM locked."""
-        for name, row in snapshot.storage_options(self.pve.api).items():
+        for name, row in snapshot.read_storage_options(self.pve.api).items():
             if not (needed := StorageSetup.of(row).rollback_claim(disks)):
                 continue
             free = start_check.read_storage(self.pve.api, self.root, guest, name).free

@@ -245,10 +245,15 @@ def _newest_only(api: Api, guest: Guest, name: str) -> list[str]:
     ]
 
 
+def read_storage_options(api: Api) -> dict[str, Mapping[str, Any]]:
+    """Return the configuration of each storage by its name. Raises ProxmoxError."""
+    return {str(row["storage"]): row for row in api.get("storage") or []}
+
+
 def storage_options(api: Api) -> dict[str, Mapping[str, Any]]:
     """Return the configuration of each storage by its name; empty if it cannot be read."""
     try:
-        return {str(row["storage"]): row for row in api.get("storage") or []}
+        return read_storage_options(api)
     except ProxmoxError:
         return {}
 

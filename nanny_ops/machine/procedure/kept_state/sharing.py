@@ -26,7 +26,7 @@ def find(pve: PveGuest, root: RootApi, files: Pmxcfs, name: str) -> Sharing:
     """Return who else uses the volumes of a snapshot. Raises ProxmoxError, StepFailed."""
     guest, users, stopped = pve.find(), Users(), set()
     volumes = volumes_of(pve.api.get(f"{guest.path}/snapshot/{name}/config") or {}).values()
-    storages = snapshot.storage_options(pve.api)
+    storages = snapshot.read_storage_options(pve.api)
     is_local = all(storages.get(volume.partition(":")[0], {}).get("type") in shared_volume.LOCAL for volume in volumes)
     # A token lists only the guests that it may see, and root's list costs a second.
     for row in (root if files.node() else pve.api).get("cluster/resources", type="vm"):

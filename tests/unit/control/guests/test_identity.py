@@ -1,5 +1,6 @@
 """What each act of an admin looks like in Proxmox VE, and what it is taken for."""
 
+import random
 from dataclasses import replace
 
 import pytest
@@ -121,3 +122,40 @@ def test_unfinished_and_nameless_guests_have_no_signs():
     assert signs.read(104, "db", "", {"lock": "create", "net0": "hwaddr=BC:24:11:00:00:01"}).is_blank
     assert signs.read(104, "CT104", "", {}).is_blank
     assert not signs.read(104, "CT104", "", {"ostype": "debian"}).is_blank
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_record_is_continued_only_on_evidence_and_regardless_of_the_order(seed: int) -> None:
+    rng = random.Random(seed)
+
+    def some_signs() -> Signs:
+        return Signs(
+            **{name: rng.choice(["", "a", "b", "c"]) for name in ("uid", "name", "mac_address", "uuid")}, since=5
+        )
+
+    for _ in range(250):
+        reported, count = some_signs(), rng.randrange(4)
+        in_place = rng.randrange(count + 1)
+        known = [
+            Known(id=str(number), signs=some_signs(), has_vmid=number == in_place, has_left=rng.random() < 0.5)
+            for number in range(count)
+        ]
+        tasks = GuestTasks(
+            **{f"{name}_at": rng.choice([0, 0, 3, 9]) for name in ("created", "restored", "rolled_back")}
+        )
+        found, reverse = decide(reported, tasks, known), decide(reported, tasks, known[::-1])
+        assert (found.identity, found.continued, set(found.others)) == (
+            reverse.identity,
+            reverse.continued,
+            set(reverse.others),
+        )
+        if found.continued:
+            old = known[int(found.continued)]
+            agreeing = {
+                name
+                for name in ("uid", "name", "mac_address", "uuid")
+                if getattr(reported, name) == getattr(old.signs, name) != ""
+            }
+            assert old.has_left or old.has_vmid  # the record of a guest that still exists elsewhere is never taken
+            assert agreeing or (old.has_vmid and not old.has_left)
+            assert "uid" in agreeing or tasks.created_at <= max(5, tasks.restored_at)

@@ -131,6 +131,7 @@ async def test_an_approved_patch_is_a_run_by_hand_that_reboots_nothing(site: Sit
     )
 
 
+@pytest.mark.safeguard
 async def test_a_playbook_needs_an_admin_and_runs_on_the_target_alone(site: Site, operator: Person) -> None:
     key, admin = (await site.run()).id, account(site, "admin")
     refused = [

@@ -33,7 +33,7 @@ from nanny_ops.errors import NotFound
 from nanny_ops.protocol.patch_report import Intake
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import TEAM
-from tests.support.operator_client import EMAIL, sign_in_as, submit
+from tests.support.operator_client import EMAIL, PASSWORD, sign_in_as, submit
 from tests.unit.control.schedules.site import schedule_request
 
 HOLDS = "/api/package-exceptions"
@@ -473,3 +473,17 @@ def test_a_release_can_be_undone_until_the_next_patch(held: PackagedFleet, fleet
     held.guests["shop"].broken_by.clear()
     next_night(held)
     assert (held.pending(), fleet.post(undo).status_code) == ({}, 409)
+
+
+@pytest.mark.safeguard
+def test_a_viewer_releases_no_suspect_either_for_all_or_for_one_target(held: PackagedFleet, fleet: TestClient) -> None:
+    (suspect,) = [
+        one for one in fleet.get(HOLDS, params={"suspects": True}).json()["items"] if one["package"] == "cart"
+    ]
+    for_all = f"{HOLDS}/{suspect['id']}"
+    for_one = f"{for_all}/targets/{suspect['guest_id']}"
+    sign_in_as(fleet, "viewer")
+    login = fleet.post("/api/auth/login", json={"email": f"viewer@{TEAM}.example.com", "password": PASSWORD})
+    viewer = {"Authorization": f"Bearer {login.json()['access_token']}"}
+    assert [fleet.delete(path, headers=viewer).status_code for path in (for_all, for_one)] == [403, 403]
+    assert fleet.delete(for_one).status_code == 200

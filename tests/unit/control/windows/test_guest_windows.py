@@ -68,3 +68,11 @@ def test_the_common_period_is_the_first_in_which_all_guests_are_open(seed: int) 
         return
     first = is_open.index(True)
     assert (found.start, found.end) == (hours[first], hours[is_open.index(False, first)])
+
+
+@pytest.mark.safeguard
+def test_any_closed_guest_forbids_a_step_and_any_open_window_of_a_guest_allows_it() -> None:
+    closed, opened = window("0 12 * * *", 1), window("0 0 * * *", 1)
+    web, db = Allowance("web", [closed, opened]), Allowance("db", [closed])
+    assert guest_windows.why_closed([web], MONDAY) == ""
+    assert guest_windows.why_closed([web, db], MONDAY).startswith("db may be interrupted only")

@@ -1,6 +1,9 @@
 """Notes of patch scripts, whose authors may be strangers."""
 
 import json
+import random
+import re
+from pathlib import Path
 
 import pytest
 
@@ -73,3 +76,15 @@ def test_notes_are_truncated_and_stripped_of_control_characters():
     assert len(notes.services) == 1000
     assert len(notes.kernel_running) == 255
     assert "\x1b" not in notes.kernel_running
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_no_note_with_odd_values_breaks_the_parser_or_hides_a_later_note(seed: int) -> None:
+    rng, source = random.Random(seed), Path(note.__file__).read_text()
+    keys = sorted(set(re.findall(r'"([a-z_0-9]+)"', source)) - {"kind"})
+    odd = [None, True, -1, 1 << 70, 1.5, float("inf"), "", "app", "1:2-3", "\0\n\ud800", [], ["a", None, [1]], {"a": 1}]
+    records = [
+        {key: rng.choice(odd) for key in keys} | {"kind": kind} for kind in [*note._READERS, *odd] for _ in range(3)
+    ]
+    rng.shuffle(records)
+    assert note.read(lines(*records, {"kind": "refused", "text": "Last."})).refusal == "Last."

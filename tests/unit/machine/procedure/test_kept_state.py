@@ -2,19 +2,25 @@
 
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from nanny_ops.errors import ProxmoxError
+from nanny_ops.errors import ProxmoxError, SnapshotHeld, StateNotKept
 from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.machine.procedure import protection, rollback
-from nanny_ops.machine.procedure.kept_state import patch_job
+from nanny_ops.machine.procedure.kept_state import expiry, method, patch_job, sharing
+from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.proxmox import zfs_stream
+from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
 from nanny_ops.protocol.kept_state import LIFETIME
 from nanny_ops.protocol.prune import Doomed
+from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
 from nanny_ops.protocol.snapshot import backup_name
 from tests.fakes.kept_state_node import Node
+from tests.unit.machine.procedure.stage import ended
 
 pytestmark = pytest.mark.safeguard
 THIN, ON_ZFS = "thin:vm-101-disk-0", "zfs:subvol-101-disk-1"
@@ -151,3 +157,112 @@ def test_the_snapshot_of_a_stream_stays_until_the_stream_goes(node: Node, tmp_pa
     assert [one.outcome for one in of_other.removals] == ["refused", "left"]
     assert node.prune(101, base, Doomed(name=name, operation_id="rollback-1")).outcome == "ok"
     assert not folder.exists()
+
+
+def test_any_stream_of_the_guest_holds_its_own_snapshot(tmp_path: Path) -> None:
+    jobs = tmp_path / "jobs"
+    for number, folders in enumerate((["gone"], ["gone", "."], ["."])):
+        paths, name = [str(tmp_path / one) for one in folders], f"nanny-kept-{number}-zfs"
+        record = Record(vmid=101, name=name, job_id="job", made=number, base=f"nanny-{number}", folders=paths)
+        Records(jobs, KEPT_STATES).add(record)
+    expiry.check_not_needed(jobs, 101, "nanny-0")
+    expiry.check_not_needed(jobs, 102, "nanny-1")
+    for name in ("nanny-1", "nanny-2"):
+        with pytest.raises(SnapshotHeld):
+            expiry.check_not_needed(jobs, 101, name)
+
+
+def shared(node: Node) -> sharing.Sharing:
+    return sharing.find(PveGuest(node.api, "pve1", 101, node.pace), node.root, Pmxcfs(node.folder / "none"), "nanny-1")
+
+
+@pytest.mark.parametrize("unread", ["storage", "cluster/resources", "/102/config", "/snapshot/nanny-1/config"])
+def test_a_guest_is_not_rolled_back_while_the_other_users_of_its_volumes_are_unknown(node: Node, unread: str) -> None:
+    def fail(_method: str, path: str) -> None:
+        if path.endswith(unread):
+            raise ProxmoxError("The request timed out.")
+
+    patched(node, rootfs=THIN)
+    node.add(102)
+    node.pve.before_request = fail
+    with pytest.raises(ProxmoxError):
+        shared(node)
+    assert node.roll_back(101).outcome != "ok"
+    assert changes(node) == []
+
+
+def test_a_storage_within_a_volume_prevents_the_rollback(node: Node) -> None:
+    patched(node, rootfs=THIN, mp0="thin:vm-101-disk-1")
+    node.pve.state.storages["within"] = Storage("within", path="/mnt/vm-101-disk-1/dump")
+    result = node.roll_back(101)
+    assert (result.outcome, changes(node)) == ("refused", [])
+    assert "the storage within" in result.reason
+
+
+@pytest.mark.parametrize(("status", "is_in_use"), [("stopped", False), ("running", True), ("unknown", True)])
+def test_the_last_user_of_the_last_volume_may_be_writing_unless_it_is_known_to_be_stopped(
+    node: Node, monkeypatch: pytest.MonkeyPatch, status: str, is_in_use: bool
+) -> None:
+    def get(path: str, /, **parameters: Any) -> Any:
+        found = real(path, **parameters)
+        if path != "cluster/resources":
+            return found
+        return [row | {"status": status if row["vmid"] == 104 else "stopped"} for row in found]
+
+    patched(node, rootfs=THIN, mp0="thin:vm-101-disk-1", mp1="thin:vm-101-disk-2")
+    for vmid, disk in ((102, 1), (103, 2), (104, 2)):
+        node.add(vmid, mp0=f"thin:vm-101-disk-{disk}")
+    real = node.api.get
+    monkeypatch.setattr(node.api, "get", get)
+    assert shared(node).is_in_use is is_in_use
+
+
+def site_of(node: Node, backup_storage: str = "") -> method.Site:
+    pve = PveGuest(node.api, "pve1", 101, node.pace)
+    return method.Site(pve=pve, root=node.root, base="nanny-1", backup_storage=backup_storage)
+
+
+@pytest.mark.parametrize(
+    ("answers", "says"),
+    [
+        ({}, ""),
+        ({"available": str(MIN_FREE_BYTES + 2199)}, "MiB left"),  # either volume alone would fit
+        ({"available": "-"}, "no value of available"),
+        ({"written@nanny-1": "-"}, "no value of written"),
+        ({"written@nanny-1": None}, "'zfs get' failed"),
+        ({"mounted": "no"}, "is not mounted"),
+        ({"mountpoint": "legacy"}, "is not mounted"),
+    ],
+)
+def test_a_stream_is_chosen_only_if_the_changes_of_all_volumes_are_known_to_fit(
+    node: Node, monkeypatch: pytest.MonkeyPatch, answers: dict[str, str | None], says: str
+) -> None:
+    def zfs(argv: list[str], **_: object) -> object:
+        value = (usual | answers)[argv[-2]]
+        return replace(ended(int(value is None), (value or "0").encode()), argv=tuple(argv))
+
+    usual = {
+        "mountpoint": "/tank",
+        "mounted": "yes",
+        "available": str(MIN_FREE_BYTES + 2200),
+        "written@nanny-1": "1000",
+    }
+    monkeypatch.setattr(zfs_stream, "run", zfs)
+    node.pve.state.storages["zfs"].options["pool"] = "tank"
+    patched(node, rootfs="zfs:subvol-101-disk-0", mp0=ON_ZFS)
+    if says:
+        with pytest.raises(StateNotKept, match=says):
+            method.choose(site_of(node))
+    else:
+        assert sorted(method.choose(site_of(node)).sources) == ["mp0", "rootfs"]
+
+
+@pytest.mark.parametrize("fault", ["is not active", "has only"])
+def test_a_backup_is_not_chosen_on_a_storage_that_is_offline_or_full(node: Node, fault: str) -> None:
+    patched(node, rootfs=THIN, mp0=f"{ON_ZFS},backup=1")
+    if fault == "is not active":
+        node.pve.state.storages["local"].offline.add("pve1")
+    else:
+        node.pve.state.storages["local"].usage["pve1"] = (1 << 40, (1 << 40) - MIN_FREE_BYTES + 1)
+    with pytest.raises(StateNotKept, match=fault):
+        method.choose(site_of(node, "local"))

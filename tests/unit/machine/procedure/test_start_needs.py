@@ -5,8 +5,10 @@ from unittest.mock import Mock
 
 import pytest
 
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.procedure import start_needs
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
+from tests.unit.machine.procedure.stage import ended
 
 GUEST, PCI = Guest(HERE, "lxc", 101), "/sys/bus/pci/devices/"
 
@@ -49,3 +51,18 @@ def test_a_missing_path_or_bridge_is_named(tmp_path: Path) -> None:
     assert start_needs.missing(api, GUEST, conf) == ""
     assert start_needs.missing(api, GUEST, conf | {"dev0": f"{tmp_path}/gone"}) == f"{tmp_path}/gone (dev0)"
     assert start_needs.missing(api, GUEST, conf | {"net2": "bridge=gone9"}) == "the bridge gone9 (net2)"
+
+
+@pytest.mark.safeguard
+def test_a_missing_path_is_found_after_one_that_exists(tmp_path: Path) -> None:
+    conf = {"mp0": f"{tmp_path},mp=/a", "mp1": f"{tmp_path}/gone,mp=/b"}
+    assert start_needs.missing(Mock(), GUEST, conf) == f"{tmp_path}/gone (mp1)"
+
+
+@pytest.mark.safeguard
+def test_what_cannot_be_read_does_not_count_as_present(monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(ProxmoxError, match="No answer"):
+        start_needs.missing(Mock(get=Mock(side_effect=ProxmoxError("No answer."))), GUEST, {"net0": "bridge=gone9"})
+    monkeypatch.setattr(start_needs, "run", Mock(return_value=ended(-9, timed_out=True)))
+    with pytest.raises(ProxmoxError, match="does not answer for /mnt/share"):
+        start_needs.missing(Mock(), GUEST, {"mp0": "/mnt/share,mp=/a"})

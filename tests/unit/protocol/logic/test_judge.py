@@ -1,5 +1,6 @@
 """The verdict for each outcome, and for what a report adds to it."""
 
+import random
 from datetime import UTC, datetime
 from typing import Any, Literal
 
@@ -208,3 +209,23 @@ def test_the_view_of_an_order_does_not_send_its_reader_to_itself() -> None:
     verdict = judge(Facts(patch=order(left=[RemainingPackage(name="php", why="failed", security=True)])))
     assert "patch show patch-1" in verdict.remedy("lxc:107", "patch-1")
     assert verdict.remedy("lxc:107", "patch-1", is_shown=True) == ""
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("seed", range(4))
+def test_the_worst_reason_gives_the_level_and_no_later_order_makes_a_failed_patch_pass(seed: int) -> None:
+    rng, worst_first = (
+        random.Random(seed),
+        ["degraded", "unknown", "failed", "warning", "pending", "success", "skipped"],
+    )
+
+    def some_order() -> OrderFacts:
+        return order(rng.randrange(3), rng.choice([*Outcome, *[Outcome.OK] * 9]))
+
+    for _ in range(250):
+        later = {name: some_order() for name in ("reboot", "probe", "recheck") if rng.random() < 0.5}
+        patch = some_order()
+        verdict = judge(Facts(patch=patch, reboot_rule=rng.choice(["never", "if-required", "always"]), **later))
+        levels = [reason.entry.level for reason in verdict.reasons]
+        assert verdict.level == min(levels, key=worst_first.index, default="success")
+        assert patch.outcome in LEVELS["success"].split() or verdict.level not in {"success", "warning"}

@@ -2,9 +2,11 @@
 
 import itertools
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from datetime import timedelta
 from functools import cache
+from pathlib import Path
 from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -15,7 +17,7 @@ from nanny_ops.control.legacy.order import file_name
 from nanny_ops.protocol import signature
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.fakes.release import archive
-from tests.support.served_app import ServedApp
+from tests.support.served_app import ServedApp, serve_app
 from tests.support.waiting import until
 
 #: In the names of the team's things, and in what its machines have printed.
@@ -172,6 +174,10 @@ class Site:
         self.post("losses", {"method": "DELETE", "path": f"/api/windows/{self.new('windows')}", "keep": True})
         return self.first("saved-copies")
 
+    def update(self) -> str:
+        """Return the update of the agent, which can have only one at a time."""
+        return (self.call("GET", "updates")["items"] or [self.post("updates", self.body("updates"))])[0]["id"]
+
     def asked(self) -> Any:
         return self.post("agent/message", {"message": f"reboot {self.vmid}"})
 
@@ -270,6 +276,7 @@ class Site:
                 "id"
             ],
             "snapshots": lambda: self.one("patches") and self.first("snapshots"),
+            "updates": self.update,
             "prunes": lambda: self.post("prunes", self.body("prunes")) and self.first("prunes"),
             "script file": lambda: file_name(self.one("scripts")),
             "chats": lambda: self.post("messages", {"chat_id": "night", "content": "help"}) and "night",
@@ -280,3 +287,15 @@ class Site:
 
 
 PROXMOX = ("clusters", "nodes", "guests", "storages", "tasks")
+
+
+@contextmanager
+def serve_site(home: Path) -> Iterator[Site]:
+    """Run a control plane with the team."""
+    (home / "playbooks").mkdir()
+    for name, text in PLAYBOOK.items():
+        (home / "playbooks" / name).write_text(text)
+    # An investigation that runs out of time gets a diagnosis, and viewers may read what that quotes.
+    quiet = {"NANNY_SURVEY_HOURS": "0", "NANNY_INVESTIGATION_TIMEOUT_SECONDS": "3600"}
+    with serve_app(home / "data", NANNY_PLAYBOOK_DIR=str(home / "playbooks"), **quiet) as plane:
+        yield Site(plane)

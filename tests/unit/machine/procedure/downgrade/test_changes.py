@@ -1,0 +1,64 @@
+"""Which changes of data files count as a conversion or a loss, wherever the file is in its folder."""
+
+from dataclasses import replace
+
+import pytest
+
+from nanny_ops.machine.procedure.downgrade.migration import changes, data_files
+from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile, Folder
+from nanny_ops.machine.procedure.target_query import QueryResult
+
+pytestmark = pytest.mark.safeguard
+
+IDLE = DataFile(inode=1, size=100, is_text=True, magic="m", first_line="a")
+ACTIVE = replace(IDLE, is_active=True)
+#: Files that do not change, and come first.
+OTHERS = {"/d/empty": DataFile(inode=8, size=0), "/d/same": replace(IDLE, inode=9)}
+
+
+def folder(file: DataFile | None, name: str = "/d/file", *, is_cut: bool = False) -> Folder:
+    return Folder(files=OTHERS | ({name: file} if file else {}), is_cut=is_cut)
+
+
+@pytest.mark.parametrize(
+    ("old", "after", "how"),
+    [
+        (IDLE, folder(IDLE), ""),
+        (replace(ACTIVE, schema="1"), folder(replace(ACTIVE, schema="2")), "has another database schema"),
+        (replace(IDLE, schema="1"), folder(replace(IDLE, schema="1", inode=2, size=7)), ""),
+        (IDLE, folder(replace(IDLE, first_line="b")), "was rewritten"),
+        (ACTIVE, folder(replace(ACTIVE, first_line="b")), ""),
+        (IDLE, folder(replace(IDLE, inode=2, size=7)), "was replaced"),
+        (IDLE, folder(replace(IDLE, inode=2)), ""),
+        (ACTIVE, folder(replace(ACTIVE, inode=2, size=7)), ""),
+        (ACTIVE, folder(replace(ACTIVE, inode=2, magic="n")), "was replaced by a file of another format"),
+        (replace(ACTIVE, is_written_in_place=True), folder(replace(ACTIVE, inode=2, size=7)), "was replaced"),
+        (ACTIVE, folder(ACTIVE, "/d/old/file"), "was moved"),
+        (IDLE, folder(None), "was removed"),
+        (ACTIVE, folder(None), ""),
+        (IDLE, folder(None, is_cut=True), ""),
+    ],
+)
+def test_a_conversion_is_told_from_the_ordinary_work_of_a_service(old: DataFile, after: Folder, how: str) -> None:
+    assert changes.conversion("/d", folder(old), after) == (how and f"/d/file {how}.")
+
+
+@pytest.mark.parametrize(
+    ("old", "size", "is_destroyed"),
+    [(IDLE, 100, False), (IDLE, 99, True), (IDLE, None, True), (ACTIVE, 51, False), (ACTIVE, 50, True)],
+)
+def test_a_file_that_shrinks_in_a_downgrade_counts_as_destroyed(
+    old: DataFile, size: int | None, is_destroyed: bool
+) -> None:
+    before, after = folder(old), folder(None if size is None else replace(old, size=size))
+    first = {"/d/queue": replace(ACTIVE, inode=7)}  # it has filled since the patch, and is emptied now
+    found = changes.shrinkage(before, Folder(files=first | before.files), after)
+    assert found.destroyed == ["/d/file"] * is_destroyed
+
+
+@pytest.mark.parametrize(
+    ("code", "end", "is_read"), [(0, "end\n", True), (0, "", False), (1, "end\n", False), (None, "end\n", False)]
+)
+def test_a_list_that_has_failed_or_is_cut_off_is_no_list(code: int | None, end: str, is_read: bool) -> None:
+    listing = data_files.parse(QueryResult(code=code, output=f"folder\t/d\tapp\n{end}", complete=True))
+    assert listing == ({"/d": Folder(programs=["app"])} if is_read else None)
