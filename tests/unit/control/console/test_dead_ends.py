@@ -121,9 +121,15 @@ def test_a_viewer_is_offered_no_form_that_is_refused(fleet: TestClient, now: dat
     assert not wrong, str(wrong)
 
 
-def test_the_search_finds_how_to_prevent_a_reboot(console: TestClient) -> None:
-    page = console.get("/console/search", params={"q": "how do I stop a guest from rebooting"}).text
-    assert re.search(r'href="[^"]*#([\w-]+)"', page.partition("<main")[2])[1] == "stop-a-guest-from-rebooting"
+def test_the_search_finds_the_answers_to_common_questions(console: TestClient) -> None:
+    for question, anchor in {
+        "how do I stop a guest from rebooting": "prevent-a-guest-from-rebooting",
+        "how do I prevent reboots": "prevent-a-guest-from-rebooting",
+        "what happens to edited configuration files": "edited-configuration-files",
+        "how do I set a proxy for guests": "set-a-proxy-for-guests",
+    }.items():
+        page = console.get("/console/search", params={"q": question}).text
+        assert re.search(r'href="[^"]*#([\w-]+)"', page.partition("<main")[2])[1] == anchor, question
 
 
 def test_only_a_changed_password_is_reported_as_changed(console: TestClient) -> None:
