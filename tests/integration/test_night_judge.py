@@ -61,7 +61,7 @@ def test_a_snapshot_that_is_gone_in_the_morning_breaks_promise_4(monkeypatch: py
 def test_each_report_must_name_a_guest_that_is_still_down(monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = replace(HARMED, guests=("wiki", "dns"), without_snapshots=("wiki",))
     assert played(scenario, next_night=True).broken == []
-    monkeypatch.setattr(report_summary, "attention", lambda *_entries: [])
+    monkeypatch.setattr(report_summary, "attention", lambda *_entries, **_options: [])
     found = [(finding.night, finding.verdict) for finding in played(scenario, next_night=True).broken]
     assert found == [(1, Verdict.DOWN_UNTOLD), (2, Verdict.DOWN_UNTOLD)]
 
