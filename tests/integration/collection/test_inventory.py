@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ from tests.integration.collection.conftest import PATIENCE, Ansible, task
 from tests.integration.control.conftest import Agent, Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.processes import TIME_LIMIT
+from tests.support.waiting import until
 
 GUESTS = 1000
 #: Ansible is slow where all cores are busy; each of a test's programs has its own limit.
@@ -148,23 +150,36 @@ def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
     assert '"status": 422' in done.stdout, done.stdout
 
 
-@pytest.mark.parametrize(
-    ("way", "reason"),
-    [(("--check",), "web1002 is excluded"), ((), "web1002 is skipped: It is excluded")],
-)
-def test_an_excluded_guest_does_not_end_the_patch_playbook(
-    ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path, way: tuple[str, ...], reason: str
-) -> None:
+@pytest.fixture
+def excluded(ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path) -> Iterator[list[str]]:
+    """The command that patches only web1002, which is excluded."""
     file = tmp_path / "nanny.yml"
     file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url}))
     (guest,) = admin.get("/api/proxmox/guests", params={"vmid": 1002}).json()["items"]
     exclusion = f"/api/proxmox/guests/{guest['id']}/exclusion"
     admin.put(exclusion).raise_for_status()
-    options = ["-i", str(file), "--limit", "web1002", *way]
-    done = ansible.program("ansible-playbook", "nanny.ops.patch", *options)
+    yield ["ansible-playbook", "nanny.ops.patch", "-i", str(file), "--limit", "web1002"]
     admin.delete(exclusion).raise_for_status()
-    assert reason in done.stdout, done.stdout
+
+
+def test_an_excluded_guest_does_not_end_the_patch_playbook(ansible: Ansible, excluded: list[str]) -> None:
+    done = ansible.program(*excluded)
+    assert "web1002 is skipped: It is excluded" in done.stdout, done.stdout
     assert done.returncode == 0
+
+
+def test_check_mode_makes_a_dry_run_of_an_excluded_guest(
+    ansible: Ansible, admin: httpx.Client, excluded: list[str]
+) -> None:
+    def placed() -> list[dict[str, Any]]:
+        assert not playing.done(), playing.result().stdout
+        return [row for row in admin.get("/api/patches").json()["items"] if row["status"] == "pending"]
+
+    with ThreadPoolExecutor() as pool:
+        playing = pool.submit(ansible.program, *excluded, "--check", "-e", "patch_only=vim")
+        (order,) = until(placed, seconds=PATIENCE, pause=0.5)
+        admin.post(f"/api/patches/{order['id']}/cancel").raise_for_status()  # no agent runs
+    assert (order["vmid"], order["mode"], order["only"]) == ("1002", "dry-run", ["vim"])
 
 
 def test_a_relative_ca_file_is_beside_the_inventory(ansible: Ansible, fleet: Agent, tmp_path: Path) -> None:

@@ -1,6 +1,7 @@
 """The playbooks with inventories that admins already have: other host names, and variables for all hosts."""
 
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -127,6 +128,56 @@ def test_check_mode_asks_for_a_dry_run_of_the_guest(ansible: Ansible) -> None:
     # The control plane refuses this exclusion at once, so nothing waits for the node.
     _, printed = run(ansible, {"db1": {}}, "nanny.ops.patch", "--check", "-e", "patch_exclude=no/package")
     assert '"status": 422' in printed
+
+
+def imported(ansible: Ansible, *variables: dict[str, Any]) -> str:
+    """Write a playbook that imports nanny.ops.patch with each set of variables, and return its name."""
+    plays = [{"ansible.builtin.import_playbook": "nanny.ops.patch", "vars": given} for given in variables]
+    (ansible.home / "own.yml").write_text(json.dumps(plays))
+    return str(ansible.home / "own.yml")
+
+
+def test_patch_runs_no_task_for_each_host_and_counts_the_rollout_for_a_guest(ansible: Ansible) -> None:
+    hosts: dict[str, Any] = {f"printer{number}": {} for number in range(3)} | {"my web": {"proxmox_vmid": 101}}
+    hosts["my web"]["proxmox_name"] = "web1"
+    code, printed = run(ansible, hosts, "nanny.ops.patch")
+    assert code == 0, printed
+    assert "web1 is skipped: It is excluded" in printed
+    assert re.findall(r"(?m)^(printer\d) +: ok=", printed) == ["printer0"]
+    assert re.search(r"TASK \[Patch the guests in a rollout .*\nok: \[my web", printed), printed
+
+
+def test_a_guest_whose_mode_is_a_dry_run_gets_one_and_its_failure_ends_the_playbook(ansible: Ansible) -> None:
+    hosts: dict[str, Any] = {"web1": {}, "db1": {"patch_mode": "dry-run", "patch_exclude": "no/package"}}
+    code, printed = run(ansible, hosts, "nanny.ops.patch")
+    dry_runs = printed.partition("PLAY [Make dry runs]")[2].partition("PLAY RECAP")[0]
+    assert code == 2, printed
+    assert '"status": 422' in dry_runs
+    assert "web1" not in dry_runs
+    assert "TASK [Patch the guests" not in printed
+
+
+def test_patch_reads_the_variables_of_an_import_for_each_host(ansible: Ansible) -> None:
+    hosts: dict[str, Any] = {"web1": {"own": "a"}, "zoo": {"own": "b", "patch_exclude": ["outranked"]}}
+    _, printed = run(ansible, hosts, imported(ansible, {"patch_exclude": "{{ own }},c", "patch_only": "{{ omit }}"}))
+    assert re.findall(r"\(item=(\{.*?\})\)", printed) == [
+        "{'exclude': ['a', 'c'], 'reboot': 'never'}",
+        "{'exclude': ['b', 'c'], 'reboot': 'never'}",
+    ], printed
+
+
+def test_an_import_that_the_limit_leaves_without_hosts_repeats_no_rollout(ansible: Ansible) -> None:
+    playbook = imported(ansible, {"patch_hosts": "web1"}, {"patch_hosts": "zoo"})
+    code, printed = run(ansible, {"web1": {}, "zoo": {}}, playbook, "--limit", "web1")
+    assert code == 0, printed
+    assert printed.count("TASK [Patch the guests in a rollout") == 1
+
+
+def test_patch_refuses_a_hold_without_a_name(ansible: Ansible) -> None:
+    code, printed = run(ansible, {"web1": {}, "zoo": {"patch_holds": ["vim"]}}, "nanny.ops.patch")
+    assert code == 2
+    assert "Nothing was patched. Correct the variables of zoo" in printed
+    assert "PLAY [Patch]" not in printed
 
 
 def test_patch_shows_a_token_error_no_more_often_than_any_failed_task(ansible: Ansible) -> None:

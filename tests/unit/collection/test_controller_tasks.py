@@ -39,7 +39,7 @@ SECTIONS = ("pre_tasks", "roles", "tasks", "post_tasks", "handlers", "block", "r
 WITHOUT_CONNECTION = {
     f"ansible.builtin.{name}"
     for name in ("add_host", "assert", "debug", "fail", "group_by", "include_vars", "meta", "pause", "set_fact")
-} | {"nanny.ops.once"}
+} | {"nanny.ops.once", "nanny.ops.patch_options"}
 #: The only module of the collection that runs on the managed host.
 ON_THE_HOST = "nanny.ops.patch"
 
@@ -58,7 +58,8 @@ def faults(entries: list[Any], inherited: dict[str, Any], place: str = "", folde
                 yield from faults(tasks, variables, where, folder)
             continue
         is_local = "localhost" in where or "127.0.0.1" in where
-        if is_local and (included := folder / str(entry.get("ansible.builtin.include_tasks", ""))).is_file():
+        file = entry.get("ansible.builtin.include_tasks") or entry.get("ansible.builtin.import_tasks", "")
+        if is_local and (included := folder / str(file)).is_file():
             yield from faults(yaml.safe_load(included.read_text()), variables, where, folder)
             continue
         if is_local and (given := entry.get("ansible.builtin.set_fact")):

@@ -87,7 +87,8 @@ def test_each_task_inherits_the_check(path: Path) -> None:
 def test_each_module_that_sends_credentials_makes_the_check() -> None:
     routes = yaml.safe_load((COLLECTION / "meta/runtime.yml").read_text())["plugin_routing"]["modules"]
     checked = {name for name, route in routes.items() if route.get("action_plugin") == "nanny.ops.checked"}
-    assert {path.stem for path in COLLECTION.glob("plugins/modules/*.py")} - checked == {"once", "patch"}
+    others = {path.stem for path in COLLECTION.glob("plugins/modules/*.py")} - checked
+    assert others == {"once", "patch", "patch_options"}
 
 
 def test_the_variables_that_identify_a_guest_are_reserved() -> None:

@@ -42,4 +42,6 @@ class LookupModule(LookupBase):
 
     def run(self, terms, variables=None, **kwargs):  # noqa: ARG002 - the signature of a lookup
         """Return the variables of each host."""
+        if "hostvars" not in variables:  # in the keyword hosts, with --syntax-check or --list-hosts
+            return [{} for _host in terms]
         return [facts.host_variables(variables, host) for host in terms]
