@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.errors import ProxmoxError, SnapshotHeld, StateNotKept
 from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.machine.procedure import protection, rollback
+from nanny_ops.machine.procedure.downgrade import reboot
 from nanny_ops.machine.procedure.kept_state import expiry, method, patch_job, sharing
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
@@ -266,3 +267,11 @@ def test_a_backup_is_not_chosen_on_a_storage_that_is_offline_or_full(node: Node,
         node.pve.state.storages["local"].usage["pve1"] = (1 << 40, (1 << 40) - MIN_FREE_BYTES + 1)
     with pytest.raises(StateNotKept, match=fault):
         method.choose(site_of(node, "local"))
+
+
+def test_a_guest_that_could_not_start_again_is_not_rebooted_after_its_downgrade(node: Node) -> None:
+    patched(node, rootfs="pool:vm-101-disk-0", mp0="thin:vm-101-disk-1")
+    node.pve.state.storages["thin"].offline.add("pve1")
+    with pytest.raises(ProxmoxError, match="Storage thin is not active"):
+        reboot.run(node.patch(101))
+    assert node.pve.done("vzreboot", "vzshutdown", "vzstop") == []

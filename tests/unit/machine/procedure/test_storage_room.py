@@ -16,6 +16,7 @@ from nanny_ops.errors import (
 )
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import disk_space, protection_check, storage_room
+from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import snapshot, thin_pool
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -373,3 +374,17 @@ def test_the_report_names_the_lock_of_the_guest(tmp_path: Path) -> None:
     workflow = Play(tmp_path, PREFER, GuestNode(lock="disk")).workflow()
     report = workflow.report(workflow.run())
     assert (report.end, report.guest_lock) == (StepEnd.LOCKED, "disk")
+
+
+@pytest.mark.parametrize(
+    ("room", "says"),
+    [(storage_room.Room(0, 0, is_active=False), "is not active"), (storage_room.Room(MIB, GIB), "has 1 MiB left")],
+)
+def test_a_storage_is_checked_although_the_room_on_an_earlier_one_is_unknown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, room: storage_room.Room, says: str
+) -> None:
+    context = Play(tmp_path, PREFER, ThinNode()).context()
+    monkeypatch.setattr(snapshot, "storages_of", lambda *_: ["silent", "thin"])
+    monkeypatch.setattr(storage_room, "read", lambda _context, _pve, name: room if name == "thin" else None)
+    with pytest.raises(StepFailed, match=f"Storage thin {says}"):
+        storage_room.check(context, context.pve)

@@ -8,6 +8,8 @@ import pytest
 from nanny_ops.machine.packages.note import Notes
 from nanny_ops.machine.procedure.applications import update
 from nanny_ops.machine.procedure.downgrade import automatic, reporting
+from nanny_ops.machine.procedure.downgrade.migration import data_files
+from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile, Folder, Listing
 from nanny_ops.machine.procedure.health import baseline, sample
 from nanny_ops.machine.procedure.health import result as health_result
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -334,3 +336,26 @@ def test_the_suspects_stay_if_no_downgrade_was_possible(two: AptGuest) -> None:
     two.why_not_saved = "no_room"
     assert "there was not enough disk space" in two.patch("3", **NIGHT).reason
     assert (two.installations, two.report.suspects) == (["3"], two.facts["suspects"])
+
+
+@pytest.mark.parametrize(("listing", "installations"), [({}, ["3", "1"]), (None, ["3"])])
+def test_a_guest_whose_state_cannot_be_kept_is_downgraded_only_if_it_is_known_to_have_no_data(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, listing: Listing | None, installations: list[str]
+) -> None:
+    guest.play.api = False
+    monkeypatch.setattr(data_files, "read", lambda _context: listing)
+    guest.patch("3", **NIGHT)
+    assert guest.installations == installations
+
+
+@pytest.mark.parametrize(("size", "outcome"), [(100, "ok"), (0, "unhealthy")])
+def test_a_downgrade_that_destroys_data_in_a_later_folder_is_no_repair(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, size: int, outcome: str
+) -> None:
+    def read(_context: JobContext) -> Listing:
+        sizes = {"/var/lib/app": 100, "/srv/app": size if len(guest.installations) > 1 else 100}
+        return {path: Folder(files={f"{path}/db": DataFile(inode=1, size=its)}) for path, its in sizes.items()}
+
+    monkeypatch.setattr(data_files, "read", read)
+    assert guest.patch("3", **NIGHT).outcome == outcome
+    assert ("/srv/app/db lost data" in guest.report.remedies.migration) is (size == 0)

@@ -9,6 +9,8 @@ import pytest
 
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.downgrade import installed, reporting
+from nanny_ops.machine.procedure.downgrade.migration import data_files
+from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile, Folder, Listing
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.trust import downgrade as trust
 from nanny_ops.machine.trust.policy import Policy
@@ -189,3 +191,25 @@ def test_a_policy_without_downgrades_allows_only_restoring(
     job = replace(guest.workflow().context.job, plan=plan)
     assert bool(trust.refusal(Policy(downgrades=False), job)) == is_refused
     assert trust.refusal(Policy(), replace(job, argv=["--downgrade-step="]))
+
+
+@pytest.mark.parametrize("misses_a_list", [False, True])
+@pytest.mark.parametrize(("schema", "version"), [("1", "1"), ("2", "2")])
+def test_an_update_that_has_migrated_data_since_its_reinstallation_is_not_downgraded_again(
+    patched: AptGuest, monkeypatch: pytest.MonkeyPatch, schema: str, version: str, misses_a_list: bool
+) -> None:
+    def show(of_app: str | None) -> None:
+        schemas = {"/var/lib/other": "1", "/var/lib/app": of_app or ""}
+        listing: Listing = {
+            path: Folder(files={f"{path}/db": DataFile(inode=1, size=9, schema=its)}) for path, its in schemas.items()
+        }
+        monkeypatch.setattr(data_files, "read", lambda _context: listing if of_app else None)
+
+    show("1")
+    assert step(patched, "app").outcome == step(patched, restore="app").outcome == "ok"
+    if misses_a_list:  # the earlier list then stays the one to compare with
+        show(None)
+        assert step(patched, "tls").outcome == "ok"
+    show(schema)
+    step(patched, "app")
+    assert patched.version == version
