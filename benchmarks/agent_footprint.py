@@ -143,6 +143,7 @@ def main() -> int:
         (Path(state) / "token.json").touch(mode=0o600)
         (Path(state) / "token.json").write_text(token_text(agent))
         settings = {"NANNYAPI_URL": plane.url, "NANNY_AGENT_STATE_DIR": state, **pve}
+        settings |= {"MALLOC_ARENA_MAX": "1", "MALLOC_TRIM_THRESHOLD_": "65536"}  # as in its unit
         with process([str(BIN / "nanny-agent"), "run"], settings, Path(state) / "log") as pid:
             wait_until_heard(plane, agent, 60)
             time.sleep(wanted.warm_up)

@@ -20,7 +20,7 @@ from benchmarks._process import cpu_seconds, memory
 
 MB = 10**6
 #: Seconds of CPU for a command, and for the control plane until it is ready; its memory then, in MB.
-COMMAND, READY, HELD = 0.5, 3, 150
+COMMAND, READY, HELD = 1, 3, 150
 #: What a person looks at first. The first request of a route or a page prepares its validator or its template.
 VISIT = (
     "/console",

@@ -9,9 +9,6 @@ from nanny_ops.cli.missing_extra import advice
 
 def operator() -> None:
     """Run ``nanny-ops``."""
-    # Where click is installed, httpx loads it, rich and pygments for a command of its own. That takes 0.15 s, and a
-    # list must come within half a second. It is done here, so that programs that import the client are not affected.
-    sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]  # None makes the import fail
     _run("nanny-ops", "nanny_ops.cli.operator.main", "cli")
 
 

@@ -180,8 +180,8 @@ class Nouns(NounGroup):
 
     def check_command(self, ctx: Any, args: list[str]) -> None:
         """Fail with a hint for an unknown option before the command; ``resolve_command`` checks the command."""
-        line = typed_line.read(self.get_params(ctx), args)
-        if line.unknown and not line.arguments:
+        line = typed_line.read(self, ctx, args)
+        if line.unknown:
             ctx.fail(option_hint.before_command(ctx, line.unknown))
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
@@ -202,7 +202,9 @@ class Nouns(NounGroup):
         about = {title: {name: text for name, (_, text) in group.items()} for title, group in GROUPS.items()}
         _write_groups(about, formatter)
         formatter.write_paragraph()
-        shown = {name: option for option in self.get_params(ctx) for name in option.opts if name in MAIN}
+        shown: dict[str, Any] = {
+            name: option for option in self.get_params(ctx) for name in option.opts if name in MAIN
+        }
         formatter.write("".join(f"{name + MAIN[name]:<28}{option.help}\n" for name, option in shown.items()))
         formatter.write(
             " ".join(name for parameter in self.get_params(ctx) for name in parameter.opts if name not in MAIN) + "\n"

@@ -10,9 +10,8 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from nanny_ops.cli.operator.support import ignored_option, repetition
+from nanny_ops.cli.operator.support import completion, ignored_option, repetition
 from nanny_ops.cli.operator.support.duration import Duration
-from nanny_ops.cli.operator.support.fast_types import with_fast_types
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, reference_only, typed_line
 from nanny_ops.cli.terminal.losses import IS_DRY_RUN, IS_QUIET
 from nanny_ops.cli.terminal.table import VIEW, View, warn
@@ -50,8 +49,8 @@ PLURALS = {
 OTHER_LISTS = {"nanny-ops task list": "'nanny-ops task history' lists the tasks of nanny-ops, such as patches."}
 #: The key of ``ctx.meta`` for all words after the name of the running command.
 WORDS = "typed_words"
-#: The keys of ``ctx.meta`` for the arguments and the option names of the running command, as they were typed.
-ARGUMENTS, OPTION_NAMES = "arguments", "option names"
+#: The key of ``ctx.meta`` for the arguments of the running command, as they were typed.
+ARGUMENTS = "arguments"
 YES = ("--yes", "-y")
 #: The parameters of a command, by their heading in its help.
 Groups = dict[str, list[Any]]
@@ -73,10 +72,6 @@ class Noun(typer.Typer):
 
 class NounGroup(TyperGroup):
     """Several commands: each with one line of help."""
-
-    def get_params(self, ctx: Any) -> list[Any]:
-        """Return all options."""
-        return with_fast_types(super().get_params(ctx))
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the options before the command; none loses a value."""
@@ -129,7 +124,7 @@ def with_default(
         def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
             is_for_group = args[0] in {"--help", "-h", *self.commands} if args else self.no_args_is_help
             is_for_group = is_for_group and (
-                ctx.resilient_parsing or not are_names(typed_line.read(self.commands[verb].params, args))
+                ctx.resilient_parsing or not are_names(typed_line.read(self.commands[verb], ctx, args))
             )
             if is_for_group or (ctx.resilient_parsing and not args):  # completion offers the verbs
                 return super().parse_args(ctx, args)
@@ -180,7 +175,7 @@ def _first_words(command: Any, ctx: Any, incomplete: str) -> list[Any]:
     """Return the completions of the first word after a command."""
     arguments = typed_line.arguments_of(command.get_params(ctx))
     if arguments and not incomplete.startswith("-"):
-        return list(arguments[0].shell_complete(ctx, incomplete))
+        return completion.of_parameter(arguments[0], ctx, incomplete)
     return list(command.shell_complete(ctx, incomplete))
 
 
@@ -213,23 +208,19 @@ class NounCommand(TyperCommand):
         params = super().get_params(ctx)
         if any(getattr(param, "rich_help_panel", None) for param in self.params):
             params.append(_flag(params[-1], HELP_ALL, "", self._print_full_help))
-        return with_fast_types(params)
+        return params
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the command line; a mistake gets a hint, and no option loses a value."""
         if ctx.resilient_parsing:
             return super().parse_args(ctx, args)
         args = self._with_habits(ctx, args)
-        line = typed_line.read(self.get_params(ctx), args)
-        if refusal := option_hint.option_refusal(ctx, line, args):
+        line = typed_line.read(self, ctx, args)
+        if refusal := option_hint.refusal(ctx, line, args):
             ctx.fail(refusal)
         repetition.check_options(self, ctx, args)
-        if refusal := option_hint.argument_refusal(ctx, line, args):
-            ctx.fail(refusal)
-        ctx.meta[WORDS] = list(args)
-        ctx.meta[ARGUMENTS], ctx.meta[OPTION_NAMES] = line.arguments, line.options
-        options = typed_line.options_of(self.get_params(ctx))
-        warn(*ignored_option.warnings(typed_line.path_of(ctx), {options[name].opts[0] for name in line.options}))
+        ctx.meta[WORDS], ctx.meta[ARGUMENTS] = list(args), line.arguments
+        warn(*ignored_option.warnings(typed_line.path_of(ctx), set(line.options)))
         return super().parse_args(ctx, args)
 
     def _with_habits(self, ctx: Any, args: list[str]) -> list[str]:
@@ -237,14 +228,13 @@ class NounCommand(TyperCommand):
 
         Where ``--apply`` is missing, ``--yes`` stays a mistake: its user expects a change, and would get a dry run.
         """
-        params = self.get_params(ctx)
-        line = typed_line.read(params, args)
-        if line.unknown == "-h":
+        unknown = typed_line.read(self, ctx, args).unknown
+        if unknown == "-h" and unknown in args:
             return ["--help"]
-        if line.unknown in YES and ("--apply" in args or "--apply" not in typed_line.options_of(params)):
-            rest = args[line.unknown_at + 1 :]
-            if args[line.unknown_at] in YES:  # and not --yes=no
-                return self._with_habits(ctx, [*args[: line.unknown_at], *rest])
+        if unknown in YES and ("--apply" in args or "--apply" not in typed_line.options_of(self.params)):
+            for at, word in enumerate(args):  # the same word may also be the value of an option
+                if word == unknown == typed_line.read(self, ctx, args[: at + 1]).unknown:
+                    return self._with_habits(ctx, [*args[:at], *args[at + 1 :]])
         return args
 
     def format_help(self, ctx: Any, formatter: Any) -> None:

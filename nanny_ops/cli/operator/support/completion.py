@@ -95,13 +95,14 @@ def is_requested() -> bool:
 
 def answer(command: Any, line: str) -> str:
     """Return the completions in the format of the calling shell; empty if there are none."""
-    from typer._click.shell_completion import split_arg_string
-    from typer._completion_classes import BashComplete
+    from typer._click.shell_completion import _resolve_context, _resolve_incomplete, split_arg_string
 
     words = split_arg_string(line)[1:]
     incomplete = words.pop() if words and not line[-1:].isspace() else ""
     with contextlib.suppress(NannyError):
-        found = BashComplete(command, {}, shell.PROGRAM, shell.COMPLETE_VARIABLE).get_completions(words, incomplete)
+        ctx = _resolve_context(command, {}, shell.PROGRAM, words)
+        meant, begun = _resolve_incomplete(ctx, words, incomplete)
+        found = meant.shell_complete(ctx, begun) if meant is ctx.command else of_parameter(meant, ctx, begun)
         return shell.written(found, os.environ[shell.COMPLETE_VARIABLE], incomplete)
     return ""
 
@@ -120,21 +121,14 @@ class File:
     type: str = "file"
 
 
-class Values:
-    """Completes the value of one parameter."""
-
-    def __init__(self, param: Any) -> None:
-        """Initialize with the parameter, which provides its choices and files."""
-        self._param, self._own = param, param.shell_complete
-
-    def __call__(self, ctx: Any, incomplete: str) -> list[Any]:
-        """Return the possible values, each with a short description."""
-        source = source_of(self._param, ctx.command_path.split()[1:])
-        if source is not None:
-            return items(ask(source, incomplete), incomplete)
-        if self._param.type_descriptor.is_path:
-            return [File()]
-        return list(self._own(ctx, incomplete))
+def of_parameter(param: Any, ctx: Any, incomplete: str) -> list[Any]:
+    """Return the possible values of a parameter, each with a short description."""
+    source = source_of(param, ctx.command_path.split()[1:])
+    if source is not None:
+        return items(ask(source, incomplete), incomplete)
+    if param.type_descriptor.is_path:
+        return [File()]
+    return list(param.shell_complete(ctx, incomplete))
 
 
 def source_of(param: Any, words: list[str]) -> Source | None:

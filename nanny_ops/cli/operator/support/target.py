@@ -72,7 +72,7 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
         if difflib.get_close_matches(name, getattr(ctx.parent.command, "commands", ()), n=1):
             raise SettingsError(message if hint else message + suggestion(name, names))
         if hint:
-            raise NotFound(message)
+            raise NotFound(message, explained=True)
     missing = f"There is no guest or host '{name}'"
     if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
         if ctx.params.get("dry_run"):

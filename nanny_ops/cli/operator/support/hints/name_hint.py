@@ -30,7 +30,7 @@ def with_hint(ctx: Any, error: NotFound) -> str:
         task = everyday_task.find([*path_of(ctx), *map(str, ctx.params.values())])
         return message + (task.advice() if task else "")
     commands = getattr(ctx.parent.command, "commands", {}) if ctx.parent else {}
-    if "list" not in commands or error.actions:  # one command to try is enough
+    if "list" not in commands or error.actions or error.details.get("explained"):  # one command to try is enough
         return message
     return f"{message} {quoted(*path_of(ctx.parent), 'list')} shows what there is."
 

@@ -14,6 +14,8 @@ MAX_LISTED = 10
 GUEST_ARGUMENTS = frozenset({"TARGET", "GUEST", "TASK", "GUEST|SNAPSHOT"})
 #: Words that join the parts of a sentence, and name nothing.
 JOINING = frozenset({"until", "for", "on", "from", "to", "in", "and"})
+#: By command and option, the option without which the command refuses it.
+REQUIRES: dict[tuple[str, ...], str] = {("patch", "list", name): "--packages" for name in ("--since", "--until")}
 
 
 @dataclass(frozen=True)
@@ -42,29 +44,26 @@ def resolve(root: Any, words: Sequence[str]) -> Call | None:
 
 
 def checked(root: Any, words: Sequence[str]) -> list[str]:
-    """Return a line with placeholders for what it lacks; empty if it would be refused even so.
-
-    The command's own parser is not used, since its callbacks ask the control plane.
-    """
+    """Return a line with placeholders for what it lacks; empty if it would be refused even so."""
     call = resolve(root, words)
     if call is None:
         return []
     params = call.command.params
     options = options_of(params)
-    line = typed_line.read(params, call.rest)
+    line = typed_line.read(call.command, root, call.rest)
     if line.unknown:
         meant = vocabulary.option_for(line.unknown, options)
-        if not meant or call.rest[line.unknown_at] != line.unknown:
+        if not meant or line.unknown not in call.rest:
             return []
-        return checked(root, [*call.path, *call.rest[: line.unknown_at], meant, *call.rest[line.unknown_at + 1 :]])
+        return checked(root, [*call.path, *(meant if word == line.unknown else word for word in call.rest)])
     arguments = arguments_of(params)
-    is_surplus = len(line.arguments) > len(arguments) and all(argument.nargs > 0 for argument in arguments)
-    if line.without_value or line.before_option or is_surplus or _is_refused(arguments, line.arguments):
+    if line.is_refused or line.extra or _is_refused(arguments, line.arguments):
+        return []
+    if any(REQUIRES.get((*call.path, name), name) not in line.options for name in line.options):
         return []
     lacking = [label_of(argument) for argument in arguments[len(line.arguments) :] if argument.required]
-    typed = [options[name] for name in line.options]
     for option in params:
-        if option.param_type_name == "option" and option.required and option not in typed:
+        if option.param_type_name == "option" and option.required and option.opts[0] not in line.options:
             lacking += [option.opts[0], option.opts[0].lstrip("-").upper()]
     return [*words, *lacking]
 

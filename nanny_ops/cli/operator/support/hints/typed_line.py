@@ -1,9 +1,11 @@
-"""The words after a command, sorted into its options and arguments before the parser sees them."""
+"""The words after a command as Typer's parser sorts them, without their conversion and callbacks."""
 
 import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
+
+import typer
 
 from nanny_ops.cli.terminal.value_format import printable
 
@@ -12,18 +14,16 @@ PROGRAM = "nanny-ops"
 
 @dataclass
 class TypedLine:
-    """What a command was given. Reading ends at the first unknown option, which may or may not have a value."""
+    """What a command was given; a line that the parser refuses has neither arguments nor options."""
 
     arguments: list[str] = field(default_factory=list)
-    #: The names of the known options, as they were typed.
+    #: The arguments for which the command has no place.
+    extra: list[str] = field(default_factory=list)
+    #: The first name of each option that was given.
     options: list[str] = field(default_factory=list)
-    #: The first unknown option without its ``=VALUE``, and its position among the words.
+    is_refused: bool = False
+    #: The first unknown option, without its ``=VALUE``.
     unknown: str = ""
-    unknown_at: int = 0
-    #: An option that needs a value, and is the last word.
-    without_value: str = ""
-    #: An option that needs a value, and has taken the name of another option for it.
-    before_option: str = ""
 
 
 def options_of(params: Iterable[Any]) -> dict[str, Any]:
@@ -42,43 +42,17 @@ def label_of(argument: Any) -> str:
     return str(argument.display_name_raw).strip("[].").upper()
 
 
-def read(params: Sequence[Any], words: Sequence[str]) -> TypedLine:
-    """Sort words as the parser of a command with these parameters will."""
-    options = options_of(params)
-    line = TypedLine()
-    rest = enumerate(words)
-    for position, word in rest:
-        if word == "--":
-            line.arguments.extend(words[position + 1 :])
-            break
-        if word == "-" or not word.startswith("-"):
-            line.arguments.append(word)
-            continue
-        name, has_value = _option_in(word, options)
-        if name not in options:
-            line.unknown = name
-            line.unknown_at = position
-            break
-        line.options.append(name)
-        if options[name].is_flag or has_value:
-            continue
-        following = next(rest, None)
-        if following is None:
-            line.without_value = name
-        elif following[1] in options:
-            line.before_option = name
-    return line
-
-
-def _option_in(word: str, options: dict[str, Any]) -> tuple[str, bool]:
-    """Return the name of the option in a word, and whether the word has its value too, as in ``-eNAME=VALUE``."""
-    name, sign, _ = word.partition("=")
-    short = options.get(word[:2])
-    if name in options or short is None:
-        return name, bool(sign)
-    if short.is_flag and not all(f"-{letter}" in options for letter in word[1:]):
-        return name, False
-    return word[:2], True
+def read(command: Any, ctx: Any, words: Sequence[str]) -> TypedLine:
+    """Sort words with the parser of a command."""
+    own = command.context_class(command, parent=ctx)  # that of a group would end the options at the first argument
+    try:
+        values, extra, given = command.make_parser(own).parse_args(list(words))
+    except typer.TyperException as error:
+        name = getattr(error, "option_name", "")
+        return TypedLine(is_refused=True, unknown="" if name in options_of(command.get_params(ctx)) else name)
+    placed = [values.get(argument.name) for argument in arguments_of(command.params)]
+    arguments = [word for value in placed for word in ([value] if isinstance(value, str) else value or ())]
+    return TypedLine([*arguments, *extra], extra, [one.opts[0] for one in given if one.param_type_name == "option"])
 
 
 def quoted(*words: str) -> str:
