@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 
 from sqlalchemy import ColumnElement, and_, case, func, or_, select
 
-from nanny_ops.control.db.columns import as_number
+from nanny_ops.control.db.columns import as_number, unindexed
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
@@ -78,7 +78,7 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )
     failed = failed.where(operations.c.verdict["level"].as_string().is_distinct_from("skipped"))  # an appliance
-    is_wanted = case((wanted.where(), 1)) == 1  # an expression has no index, so the search begins at the few failures
+    is_wanted = unindexed(wanted.where())  # the search begins at the few failures
     chosen = operations.c.id.in_(failed.correlate(None)) & is_wanted & ~_is_repeated() & ~_is_told_by_its_orders()
     chosen &= ~_is_no_failure() & ~_has_later_attempt() & ~_is_told_by_a_state()
     rows = tx.connection.execute(
@@ -226,9 +226,9 @@ def in_progress(tx: Tx, wanted: Filter, limit: int) -> tuple[list[StoredOrder], 
 
 
 def _among_open(condition: ColumnElement[bool]) -> ColumnElement[bool]:
-    """Return a condition whose search begins at the few open tasks; an expression has no index."""
+    """Return a condition whose search begins at the few open tasks."""
     is_open = select(operations.c.id).where(operations.c.status.in_(OPEN)).correlate(None)
-    return operations.c.id.in_(is_open) & (case((condition, 1)) == 1)
+    return operations.c.id.in_(is_open) & unindexed(condition)
 
 
 def running_steps(tx: Tx, owner_ids: Collection[str]) -> dict[str, list[RunningStep]]:

@@ -17,6 +17,7 @@ from sqlalchemy import (
     String,
     Table,
     TypeDecorator,
+    case,
     literal_column,
     text,
     type_coerce,
@@ -136,6 +137,14 @@ def instants(*names: str) -> "list[Column[datetime]]":
 def as_number(time: ColumnElement[Any]) -> ColumnElement[int]:
     """Return the microseconds of a timestamp column, to calculate with them in SQL."""
     return type_coerce(time, BigInteger)
+
+
+def unindexed(condition: ColumnElement[bool]) -> ColumnElement[bool]:
+    """Return a condition for which the database takes no index, so that a narrower condition leads the search.
+
+    SQLite has no statistics here, and may take the index of a team, which has that team's whole history.
+    """
+    return case((condition, 1)) == 1
 
 
 def pack_times(values: Mapping[str, Any]) -> dict[str, Any]:

@@ -28,7 +28,8 @@ class Target:
 def guest_of(tx: Tx, order: StoredOrder, agent: Agent | None) -> Guest | None:
     """Return the guest that an order of this agent was for, wherever it is now; None if its team has no such guest."""
     if order.guest_id is not None:
-        return proxmox_store.guest(tx, order.guest_id, [order.team_id])
+        key, team_id = order.guest_id, order.team_id
+        return tx.found(("guest by id", team_id, key), lambda: proxmox_store.guest(tx, key, [team_id]))
     if agent is None or order.vmid is None:
         return None
     guest = proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, order.vmid)

@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.patching import hold
-from nanny_ops.control.patching.package_pattern import first_match, matching
+from nanny_ops.control.patching.package_pattern import first_match, matches_of, matching
 from nanny_ops.control.patching.store import hold_store, offered_store, package_store, patch_store
 from nanny_ops.control.patching.store.package_store import PackageFilter, PackageOnTarget
 from nanny_ops.control.settings import Settings
@@ -144,7 +144,7 @@ class ChosenHolds:
                 self.by_id[key] = held
             if row.left_because in BY_PACKAGE_MANAGER or (row.agent_id, row.target) not in with_own_holds:
                 held.pinned.add(row.name)
-            held.named.update(matching([row.name], active[row.agent_id, row.target]))
+            held.named.update(row.name for _ in matches_of(row.name, active[row.agent_id, row.target]))
             if not row.security:
                 held.others.append(row.name)
             elif row.guest_id in alone:

@@ -4,6 +4,7 @@ The pin of a hold also keeps future security updates from unattended-upgrades. S
 only where the node's policy allows new pins.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -103,8 +104,15 @@ def is_pending(tx: Tx, row: HeldPackage, now: datetime) -> bool:
 
 
 def _under(tx: Tx, row: HeldPackage) -> list[Subject]:
-    known = tx.found(("hold subjects", row.team_id), lambda: subjects(tx, row.team_id))
-    return [one for one in known if hold.applying([row], one.objects)]
+    def by_object() -> dict[tuple[str, str], list[Subject]]:
+        found = defaultdict[tuple[str, str], list[Subject]](list)
+        for one in subjects(tx, row.team_id):
+            for scope, objects in one.objects.items():
+                for named in objects:
+                    found[scope, named].append(one)
+        return found
+
+    return tx.found(("hold subjects", row.team_id), by_object).get((row.scope, row.object), [])
 
 
 def _takes_pins(tx: Tx, agent: Agent, guest: Guest | GuestSummary | None, system: str) -> bool:

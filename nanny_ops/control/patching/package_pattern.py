@@ -1,7 +1,7 @@
 """Which packages an exclusion or a hold names; the patch scripts match in the same way."""
 
 import re
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from difflib import get_close_matches
 from fnmatch import fnmatchcase, translate
 
@@ -36,18 +36,32 @@ def check(field: str, pattern: str) -> None:
 
 def first_match(name: str, patterns: Collection[str]) -> str | None:
     """Return the name itself if it is among the patterns, else the first that matches it, in any architecture."""
-    if name in patterns:
-        return name
+    return name if name in patterns else next(matches_of(name, patterns), None)
+
+
+def matches_of(name: str, patterns: Iterable[str]) -> Iterator[str]:
+    """Yield the patterns that match a package in any architecture; most are plain names, which are only compared."""
     bare = _stem(name)
-    return next((pattern for pattern in patterns if fnmatchcase(name, pattern) or fnmatchcase(bare, pattern)), None)
+    for pattern in patterns:
+        if pattern in (name, bare) or (
+            _has_wildcard(pattern) and (fnmatchcase(name, pattern) or (bare != name and fnmatchcase(bare, pattern)))
+        ):
+            yield pattern
 
 
 def matching(names: Iterable[str], patterns: Collection[str]) -> list[str]:
     """Return the names for which :func:`first_match` finds a pattern, with one comparison for all patterns."""
-    if not patterns:
+    if not (plain := set(patterns)):
         return []
-    matches = re.compile("|".join(map(translate, sorted(patterns)))).match
-    return [name for name in names if name in patterns or matches(name) or matches(_stem(name))]
+    wildcards = sorted(filter(_has_wildcard, plain))
+    matches = re.compile("|".join(map(translate, wildcards))).match
+    return [
+        name for name in names if any(form in plain or (wildcards and matches(form)) for form in {name, _stem(name)})
+    ]
+
+
+def _has_wildcard(pattern: str) -> bool:
+    return "*" in pattern or "?" in pattern or "[" in pattern
 
 
 def _stem(name: str) -> str:

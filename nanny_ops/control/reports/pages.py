@@ -75,7 +75,7 @@ def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
     """Count the results of a report's targets, the worst first; building its text would read the whole fleet."""
     subject = report_subject.get(tx, visit.person, report_id, visit.now)
     children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
-    targets = [item for item in results.of_subject(tx, subject, children) if verdict_of(item).level != "skipped"]
+    targets = [item for item in results.in_brief(tx, subject, children) if verdict_of(item).level != "skipped"]
     if not targets:
         state = subject.state or (subject.run.state if subject.run else "")
         if state == "lost":

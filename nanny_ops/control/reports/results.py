@@ -88,9 +88,38 @@ class _Facts:
     #: Whether one of those others has had a reboot.
     was_rebooted: bool = False
 
+    @property
+    def patch_ids(self) -> list[str]:
+        """Return the patches whose updates it has."""
+        return [*self.kept, *([self.patch.id] if self.patch else [])]
+
 
 def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[ReportTarget]:
     """Return the result of each target, without those that an earlier run has finished."""
+    found = _facts(tx, subject, children)
+    ids = [key for facts in found for key in facts.patch_ids]
+    changes, details = report_store.changes(tx, ids), report_store.details(tx, ids)
+    return _with_left_out(tx, subject, [_to_target(facts, changes, details) for facts in found])
+
+
+def in_brief(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[ReportTarget]:
+    """Return the same targets with only their result and verdict, which take no packages and no details to find."""
+    found = _facts(tx, subject, children)
+    changing = report_store.with_changes(tx, [key for facts in found for key in facts.patch_ids])
+    results = [
+        ReportTarget(
+            name=facts.name,
+            target=facts.target,
+            node=facts.node,
+            result=_result(facts, changed=not changing.isdisjoint(facts.patch_ids)).value,
+            verdict=_verdict(facts),
+        )
+        for facts in found
+    ]
+    return _with_left_out(tx, subject, results)
+
+
+def _facts(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[_Facts]:
     found = dict(_planned(tx, subject))
     for child in children:
         key = child.place.key if child.target == "host" else "/".join(child.place)
@@ -101,14 +130,10 @@ def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[Repo
                 continue
             if not (facts.state and child.started_at is None and child.status != Status.FAILED):
                 setattr(facts, child.kind, child)
-    ids = [facts.patch.id for facts in found.values() if facts.patch]
-    ids += [key for facts in found.values() for key in facts.kept]
-    changes, details = report_store.changes(tx, ids), report_store.details(tx, ids)
-    results = [
-        _to_target(facts, changes, details)
-        for facts in found.values()
-        if facts.patch or facts.reboot or facts.state != "succeeded"
-    ]
+    return [facts for facts in found.values() if facts.patch or facts.reboot or facts.state != "succeeded"]
+
+
+def _with_left_out(tx: Tx, subject: Subject, results: list[ReportTarget]) -> list[ReportTarget]:
     return results + _left_out(tx, subject, {(item.target, item.name) for item in results})
 
 
@@ -202,7 +227,7 @@ def _verdict(facts: _Facts) -> TargetVerdict:
 
 def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: Mapping[str, Any]) -> ReportTarget:
     patch_id = facts.patch.id if facts.patch else ""
-    changes = [change for key in (*facts.kept, patch_id) for change in changes_of.get(key, ())]
+    changes = [change for key in facts.patch_ids for change in changes_of.get(key, ())]
     patch, (security, others, removed) = facts.patch, packages(changes)
     result = _result(facts, changed=bool(changes))
     rebooted = facts.reboot is not None and facts.reboot.outcome in GOOD

@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from sqlalchemy import ColumnElement, Select, false, func, select, union_all
 
+from nanny_ops.control.db.columns import unindexed
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations, package_changes, patch_reports
 from nanny_ops.control.db.tables.proxmox import guests, nodes
@@ -95,7 +96,7 @@ def _newest_run(tx: Tx, *conditions: ColumnElement[bool]) -> Run | None:
 
 def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Child]:
     """Return the orders of a parent, oldest first: all, or those of one run with those that agents held for it."""
-    return _orders(tx, operations.c.team_id == team_id, _belongs(tx, parent_id, run))
+    return _orders(tx, unindexed(operations.c.team_id == team_id), _belongs(tx, parent_id, run))
 
 
 def children_on(tx: Tx, parent_id: str, targets: Collection[str]) -> list[Child]:
@@ -161,6 +162,16 @@ def changes(tx: Tx, order_ids: Collection[str]) -> dict[str, list[Change]]:
         ):
             found[order_id].append(Change(*values))
     return {order_id: sorted(listed, key=lambda change: change.name) for order_id, listed in found.items()}
+
+
+def with_changes(tx: Tx, order_ids: Collection[str]) -> set[str]:
+    """Return those of some patches that list a package."""
+    query = select(package_changes.c.operation_id).distinct()
+    return {
+        found
+        for some in chunks(sorted(order_ids))
+        for found in tx.connection.execute(query.where(package_changes.c.operation_id.in_(some))).scalars()
+    }
 
 
 def details(tx: Tx, order_ids: Collection[str]) -> dict[str, dict[str, Any]]:

@@ -2,7 +2,7 @@
 
 import shlex
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
 
@@ -19,7 +19,7 @@ from nanny_ops.control.patching import hold_admin, hold_pins, unpin
 from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, skips, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
-from nanny_ops.control.patching.package_pattern import first_match, matching
+from nanny_ops.control.patching.package_pattern import first_match, matches_of, matching
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.control.patching.store.package_store import UNCOUNTED, Package, PackageFilter
@@ -142,12 +142,13 @@ def _end_pins(tx: Tx, team_id: str, places: set[TargetId], held_siblings: list[s
 
 def by_target(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[PackageException]]:
     """Return the holds in force by the id of each guest, and of each host's agent, to which they apply."""
-    return {key: held for team_id in teams for key, (_, held) in _by_target(tx, team_id, now).items()}
+    return {key: held for team_id in teams for key, (_, held) in _by_target(tx, team_id, now, of_user).items()}
 
 
 def holding(tx: Tx, teams: Collection[str], names: Collection[str], now: datetime) -> dict[str, set[str]]:
     """Return for some packages the ids of the guests, and of the hosts' agents, on which their update is held."""
-    holds, found = by_target(tx, teams, now), defaultdict[str, set[str]](set)
+    holds = {key: held for team in teams for key, (_, held) in _by_target(tx, team, now, _with_holder).items()}
+    found = defaultdict[str, set[str]](set)
     wanted = matching(names, {one.package for some in holds.values() for one in some})
     for row in package_store.list_targets(tx, teams, PackageFilter(pending=True, names=wanted)) if wanted else ():
         key = row.guest_id or row.agent_id
@@ -174,9 +175,13 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
     """Return which pending updates are held back and by whom, or still pinned, by the id of a guest or an agent."""
     found: dict[str, str] = {}
     for team_id in teams:
-        for key, (held, pending) in _with_pending(tx, team_id, now).items():
-            waiting = [row.name for row in pending]
-            felt = [one for one in held if one.version or any(first_match(name, [one.package]) for name in waiting)]
+        targets = _with_pending(tx, team_id, now)
+        names = {row.name for _, pending in targets.values() for row in pending}
+        patterns = {one.package for held, _ in targets.values() for one in held}
+        named = {name: set(matches_of(name, patterns)) for name in names}
+        for key, (held, pending) in targets.items():
+            waiting = {pattern for row in pending for pattern in named[row.name]}
+            felt = [one for one in held if one.version or one.package in waiting]
             if felt:
                 holders = [f"{one.label} by {'the running search' if one.search_id else one.held_by}" for one in felt]
                 found[key] = f"Held: {join_names(holders)}."
@@ -203,7 +208,7 @@ def _with_pending(tx: Tx, team_id: str, now: datetime) -> dict[str, tuple[list[P
     """Return the holds of each target, and its pending updates of the packages that are held anywhere."""
 
     def read() -> dict[str, tuple[list[PackageException], list[Package]]]:
-        if not (targets := _by_target(tx, team_id, now, only_pending_suspects=True)):
+        if not (targets := _by_target(tx, team_id, now, _with_holder, only_pending_suspects=True)):
             return {}
         patterns = {item.package for _, held in targets.values() for item in held}
         pending = package_store.pending_named(tx, team_id, matching(package_store.names(tx, team_id), patterns))
@@ -230,19 +235,23 @@ def proposals(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHol
 
 def of_user(tx: Tx, row: HeldPackage, now: datetime, reached: hold_admin.Reach | None = None) -> PackageException:
     """Return the hold of a user with the names of that user and of what it is for."""
-    shown = hold_admin.to_response(row, now, reached)
-    user = tx.found(("holder", row.created_by), lambda: user_store.get(tx, row.created_by))
+    shown = _with_holder(tx, row, now, reached)
     pinned, unpinned = hold_pins.coverage(tx, row) if shown.active else ([], [])
     return replace(
         shown,
-        team_id=row.team_id,
-        held_by=user.email if user else "a deleted user",
         applies_to=_applies_to(tx, row),
         release_command=_command(row.id) if shown.active else "",
         pinned=bool(pinned) and not unpinned,
         unpinned_on=join_names(unpinned) if pinned else "",
         pin_pending=shown.active and hold_pins.is_pending(tx, row, now),
     )
+
+
+def _with_holder(tx: Tx, row: HeldPackage, now: datetime, reached: hold_admin.Reach | None = None) -> PackageException:
+    """Return the hold of a user without its targets and pins, which take queries to find."""
+    user = tx.found(("holder", row.created_by), lambda: user_store.get(tx, row.created_by))
+    held_by = user.email if user else "a deleted user"
+    return replace(hold_admin.to_response(row, now, reached), team_id=row.team_id, held_by=held_by)
 
 
 def _applies_to(tx: Tx, row: HeldPackage) -> str:
@@ -288,7 +297,12 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
 
 
 def _by_target(
-    tx: Tx, team_id: str, now: datetime, *, only_pending_suspects: bool = False
+    tx: Tx,
+    team_id: str,
+    now: datetime,
+    describe: Callable[[Tx, HeldPackage, datetime], PackageException],
+    *,
+    only_pending_suspects: bool = False,
 ) -> dict[str, tuple[Candidate, list[PackageException]]]:
     found: dict[str, tuple[Candidate, list[PackageException]]] = {}
     for suspect in held_suspects.of_teams(tx, [team_id]):
@@ -298,7 +312,7 @@ def _by_target(
                 continue
             found.setdefault(_key(target), (target, []))[1].append(shown)
     team = skips.Team(tx, team_id)
-    of_users = {row.id: of_user(tx, row, now) for row in team.rows(now)}
+    of_users = {row.id: describe(tx, row, now) for row in team.rows(now)}
     for target in selection.all_candidates(tx, team_id) if of_users else ():
         if target.agent is not None and (own := team.of(target.place, target.guest or target.agent).rows(now)):
             found.setdefault(_key(target), (target, []))[1].extend(of_users[row.id] for row in own)

@@ -4,9 +4,9 @@ from collections.abc import Collection, Iterator
 from datetime import datetime
 from typing import Any
 
-from sqlalchemy import Column, case, delete, exists, or_, select, update
+from sqlalchemy import Column, delete, exists, or_, select, update
 
-from nanny_ops.control.db.columns import metadata
+from nanny_ops.control.db.columns import metadata, unindexed
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations, package_changes, patch_reports
 from nanny_ops.control.db.tables.corpus import corpus_documents
@@ -66,7 +66,7 @@ def old(tx: Tx, before: datetime, now: datetime, limit: int) -> list[str]:
 
 def old_unlisted(tx: Tx, before: datetime, limit: int) -> list[str]:
     """Return regression checks that ended before an instant; what they have found is kept with their targets."""
-    has_ended = case((operations.c.finished_at < before, 1)) == 1  # an expression has no index, so the key's is used
+    has_ended = unindexed(operations.c.finished_at < before)  # the index of the key is used
     found = select(operations.c.id).where(operations.c.request_key == UNLISTED, has_ended).limit(limit)
     return list(tx.connection.execute(tx.held(found, pass_over=True)).scalars())
 

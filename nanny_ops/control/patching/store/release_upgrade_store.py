@@ -4,6 +4,7 @@ from datetime import datetime
 
 from sqlalchemy import func, select
 
+from nanny_ops.control.db.columns import unindexed
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -17,7 +18,8 @@ def ended(
     tx: Tx, team_id: str, since: datetime, until: datetime | None = None, *, scope: str = "", target: str = ""
 ) -> list[StoredOrder]:
     """Return a team's upgrades that have ended in a period, oldest first; optionally those of one guest."""
-    chosen = (operations.c.finished_at >= since) & (operations.c.team_id == team_id) & (operations.c.kind == "patch")
+    chosen = unindexed((operations.c.team_id == team_id) & (operations.c.kind == "patch"))
+    chosen &= operations.c.finished_at >= since
     if until is not None:
         chosen &= operations.c.finished_at < until
     if target:
