@@ -216,9 +216,10 @@ class NounCommand(TyperCommand):
             return super().parse_args(ctx, args)
         args = self._with_habits(ctx, args)
         line = typed_line.read(self, ctx, args)
+        if not line.is_refused:
+            repetition.check_options(self, ctx, args)
         if refusal := option_hint.refusal(ctx, line, args):
             ctx.fail(refusal)
-        repetition.check_options(self, ctx, args)
         ctx.meta[WORDS], ctx.meta[ARGUMENTS] = list(args), line.arguments
         warn(*ignored_option.warnings(typed_line.path_of(ctx), set(line.options)))
         return super().parse_args(ctx, args)
