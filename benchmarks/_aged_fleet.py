@@ -161,6 +161,7 @@ def _copy_history(home: Path, night: datetime) -> None:
     """Copy the run with its scan to each earlier week, and the scan after the run to each other day."""
     with closing(sqlite3.connect(home / "nanny-ops.db")) as connection, connection:
         connection.execute("PRAGMA cache_size = -200000")
+        connection.execute("PRAGMA journal_mode = OFF")  # the log would be as large as the copies
         ended = "SELECT id FROM operations WHERE finished_at IS NOT NULL AND created_at >= ? AND created_at < ?"
         for name, start, end in (("run", night - DAY, night + DAY), ("scan", night + DAY, night + 2 * DAY)):
             connection.execute(f"CREATE TEMP TABLE {name} AS {ended}", (micros(start), micros(end)))

@@ -14,7 +14,7 @@ _GUEST = "SELECT id FROM guests ORDER BY vmid"
 #: The query for a parameter, by the end of the path up to that parameter; the first entry that fits is taken.
 SOURCES = {
     r"(patches|orders)/\{(order|operation)_id}": _PATCH,
-    r"rollouts/\{rollout_id}": _NEWEST.format("kind = 'rollout'"),
+    r"\{rollout_id}": _NEWEST.format("kind = 'rollout'"),
     r"/reports/\{report_id}": "SELECT id FROM schedule_runs ORDER BY start_at DESC",
     r"guests/\{\w+}|\{target_id}": _GUEST,
     r"nodes/\{\w+}": "SELECT id FROM nodes",
