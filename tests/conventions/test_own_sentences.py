@@ -24,6 +24,7 @@ SEARCHES = {"startswith", "endswith", "partition", "rpartition", "find", "index"
 #: The files that search a text, and whose text that is.
 ALLOWED = {
     "control/fleet/shared_services.py": "the status line of Proxmox VE's HA manager",
+    "control/http/problem.py": "the error of pydantic's JSON parser, which has one code for all causes",
     "control/legacy/investigation.py": "NannyAgent's error",
     "plugins/plugin_utils/verdict.py": "the kernel's error",
     "control/applications/question.py": "a stored key, which is not shown",
