@@ -23,10 +23,11 @@ from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db.columns import Instant
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import agents, operations
+from nanny_ops.control.holds import hold_admin, update_supply
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import hold_admin, scheduled_scan, update_supply
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.agents.dialect import API_V1
 from nanny_ops.protocol.package_exception import ExceptionRequest

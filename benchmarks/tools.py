@@ -31,8 +31,8 @@ from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet import rollup, series, usage_summary
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, usage_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.pve.inventory import InventoryReport
 from nanny_ops.protocol.supply import SupplyRequest
 from nanny_ops.protocol.text.clock import EPOCH, now, stamp

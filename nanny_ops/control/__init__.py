@@ -4,12 +4,15 @@ Each feature is one folder. The folder contains the feature's logic, ``store`` f
 for console pages, and ``templates``. The ``__init__.py`` of each folder describes the feature.
 
 - Patching: ``schedules``, ``windows``, ``rollouts``, ``maintenance``, ``gate``, ``pause``, ``dependencies``,
-  ``patching``, ``downgrades``, ``release_upgrades``, ``updaters``, ``applications``, ``advisories``, ``scripts``,
-  ``playbooks``, ``reports`` and ``notifications``. These packages import neither the assistant nor the
-  simulator.
+  ``forecasts``, ``patching``, ``patch_records``, ``snapshots``, ``reboots``, ``release_upgrades``, ``updaters``,
+  ``applications``, ``advisories``, ``scripts``, ``playbooks``, ``reports`` and ``notifications``.
+- Updates: ``update_status``, ``holds`` and ``package_history``.
+- Failed updates: ``failures``, ``failure_details``, ``observation`` and ``downgrades``. The packages of these three
+  groups import neither the assistant nor the simulator.
 - Diagnosis: ``investigations``, ``findings`` and ``llm``.
 - Assistant: ``assistant``, ``chat`` and ``documents``.
-- Inventory and status: ``fleet``, ``guests``, ``guest_state``, ``agents``, ``activity`` and ``installation``.
+- Inventory and status: ``fleet``, ``guests``, ``guest_state``, ``agents``, ``agent_updates``, ``activity`` and
+  ``installation``.
 - Shared: ``orders`` (tasks), ``events``, ``accounts``, ``admin``, ``losses``, ``manual``, ``console``, ``http``,
   ``support``, ``db``, ``migrations`` and ``settings``.
 - Application: ``app``, ``routes``, ``middleware``, ``scheduler`` (periodic work), ``state`` (the running control

@@ -29,6 +29,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.worker import Worker
+from nanny_ops.control.holds import update_supply
 from nanny_ops.control.http import generated_clients, openapi, problem, sub_path
 from nanny_ops.control.http.address import VERSION_PREFIX
 from nanny_ops.control.http.streams import Streams
@@ -45,7 +46,7 @@ from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.orders.api import subscription
 from nanny_ops.control.orders.driver import Driver
 from nanny_ops.control.orders.executor import Executor
-from nanny_ops.control.patching import safeguards, update_supply
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.playbooks.catalogue import Catalogue
 from nanny_ops.control.playbooks.dispatcher import PlaybookRunner
 from nanny_ops.control.playbooks.folder import Folders

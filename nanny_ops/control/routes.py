@@ -27,6 +27,7 @@ from nanny_ops.control.advisories import pages as advisory_pages
 from nanny_ops.control.advisories.api import cve as cve_api
 from nanny_ops.control.advisories.api import feed as feed_api
 from nanny_ops.control.advisories.api import report as cve_report_api
+from nanny_ops.control.agent_updates import api as agent_update_api
 from nanny_ops.control.agents.api import agent as agent_api
 from nanny_ops.control.agents.api import enrollment as enrollment_api
 from nanny_ops.control.agents.api import join as join_api
@@ -63,6 +64,8 @@ from nanny_ops.control.fleet.api import snapshot as snapshot_api
 from nanny_ops.control.fleet.pages import guest as guest_pages
 from nanny_ops.control.fleet.pages import node as node_pages
 from nanny_ops.control.fleet.pages import storage as storage_pages
+from nanny_ops.control.holds import api as hold_api
+from nanny_ops.control.holds import pages as hold_pages
 from nanny_ops.control.http import start_page
 from nanny_ops.control.investigations import pages as investigation_pages
 from nanny_ops.control.investigations.api import alert as alert_api
@@ -82,28 +85,21 @@ from nanny_ops.control.orders.api import order as order_api
 from nanny_ops.control.orders.api import output as output_api
 from nanny_ops.control.orders.api import realtime as realtime_api
 from nanny_ops.control.orders.pages import order as order_pages
-from nanny_ops.control.patching.api import agent_update as agent_update_api
+from nanny_ops.control.package_history import api as package_history_api
 from nanny_ops.control.patching.api import exclusion as exclusion_api
-from nanny_ops.control.patching.api import history as package_history_api
-from nanny_ops.control.patching.api import hold as hold_api
-from nanny_ops.control.patching.api import package as package_api
 from nanny_ops.control.patching.api import patch as patch_api
-from nanny_ops.control.patching.api import prune as prune_api
-from nanny_ops.control.patching.api import reboot as reboot_api
 from nanny_ops.control.patching.api import result as result_api
 from nanny_ops.control.patching.pages import cve as cve_fix_pages
 from nanny_ops.control.patching.pages import dry_run as dry_run_pages
 from nanny_ops.control.patching.pages import exclusion as exclusion_pages
 from nanny_ops.control.patching.pages import guest as guest_patch_pages
-from nanny_ops.control.patching.pages import hold as hold_pages
-from nanny_ops.control.patching.pages import package as package_pages
-from nanny_ops.control.patching.pages import snapshot as snapshot_pages
 from nanny_ops.control.pause import api as pause_api
 from nanny_ops.control.pause import pages as pause_pages
 from nanny_ops.control.playbooks import pages as playbook_pages
 from nanny_ops.control.playbooks.api import play_report as play_report_api
 from nanny_ops.control.playbooks.api import playbook as playbook_api
 from nanny_ops.control.playbooks.api import playbook_run as playbook_run_api
+from nanny_ops.control.reboots import api as reboot_api
 from nanny_ops.control.release_upgrades import api as release_upgrade_api
 from nanny_ops.control.release_upgrades import pages as release_upgrade_pages
 from nanny_ops.control.reports import api as report_api
@@ -118,6 +114,10 @@ from nanny_ops.control.scripts import pages as script_pages
 from nanny_ops.control.scripts.api import release as release_api
 from nanny_ops.control.scripts.api import script as script_api
 from nanny_ops.control.scripts.api import signature as signature_api
+from nanny_ops.control.snapshots import api as prune_api
+from nanny_ops.control.snapshots import pages as snapshot_pages
+from nanny_ops.control.update_status import api as package_api
+from nanny_ops.control.update_status import pages as package_pages
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.control.windows.pages import window as window_pages
 

@@ -19,23 +19,33 @@ from nanny_ops.control.fleet import node_claim, node_watch, rollup
 from nanny_ops.control.fleet.own_address import AddressWatch
 from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
+from nanny_ops.control.holds.interface import update_due_pins
 from nanny_ops.control.installation.watch import InstallationWatch
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.notifications import heartbeat
+from nanny_ops.control.observation.interface import (
+    REGRESSION_CHECK_INTERVAL,
+    announce_failures,
+    find_due_regression_checks,
+    find_teams_with_new_failures,
+    place_regression_check,
+)
 from nanny_ops.control.orders import breaker, leases, lifecycle, relocation
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store.breaker_store import open_count
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching import announcement, prune, reboot_overrun, scheduled_scan, unpin
-from nanny_ops.control.patching.observation import checks, news
+from nanny_ops.control.reboots.interface import LATE_REBOOT_REPORT, announce_overdue_reboots
 from nanny_ops.control.rollouts import approval, removal_window
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.snapshots import prune
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.control.support.pulse import Pulse
+from nanny_ops.control.update_status import scheduled_scan
+from nanny_ops.control.update_status.interface import announce_waiting_fixes, find_teams_with_new_fixes
 from nanny_ops.control.updaters.refresh import ReleaseChecks
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.logic.timers import Every, restart_if_set_back
@@ -101,11 +111,11 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     ):
         job = _guarded(partial(tick, ticker))
         scheduler.add_job(job, Every(FLEET_INTERVAL), next_run_time=first)
-    scheduler.add_job(_guarded(partial(_check_regressions, ticker)), Every(checks.INTERVAL))
+    scheduler.add_job(_guarded(partial(_check_regressions, ticker)), Every(REGRESSION_CHECK_INTERVAL))
     scheduler.add_job(_guarded(partial(_watch_nodes, ticker)), Every(node_watch.INTERVAL))
     scheduler.add_job(_guarded(partial(_call_heartbeats, ticker)), Every(heartbeat.TICK))
     # Not at the start: the control plane may have been down with the host, whose result is then still to come.
-    scheduler.add_job(_guarded(partial(_watch_reboots, ticker)), Every(reboot_overrun.LATE_REPORT.total_seconds()))
+    scheduler.add_job(_guarded(partial(_watch_reboots, ticker)), Every(LATE_REBOOT_REPORT.total_seconds()))
     watch = FleetWatch(ticker.database, ticker.settings, ticker.clock)
     scheduler.add_job(_guarded(watch.tick), Every(FLEET_INTERVAL))
     address = AddressWatch(ticker.database, ticker.settings, ticker.clock)
@@ -193,23 +203,23 @@ async def _watch_nodes(ticker: Ticker) -> None:
 
 
 async def _watch_reboots(ticker: Ticker) -> None:
-    await ticker.database.write(lambda tx: reboot_overrun.announce(tx, ticker.clock()))
+    await ticker.database.write(lambda tx: announce_overdue_reboots(tx, ticker.clock()))
 
 
 async def _announce_fixes(ticker: Ticker) -> None:
-    for team_id in await ticker.database.read(lambda tx: announcement.find_due(tx, ticker.clock())):
-        await ticker.database.write(partial(announcement.announce, team_id=team_id, now=ticker.clock()))
+    for team_id in await ticker.database.read(lambda tx: find_teams_with_new_fixes(tx, ticker.clock())):
+        await ticker.database.write(partial(announce_waiting_fixes, team_id=team_id, now=ticker.clock()))
 
 
 async def _announce_regressions(ticker: Ticker) -> None:
-    for team_id in await ticker.database.read(lambda tx: news.find_due(tx, ticker.clock())):
-        await ticker.database.write(partial(news.announce, team_id=team_id, now=ticker.clock()))
+    for team_id in await ticker.database.read(lambda tx: find_teams_with_new_failures(tx, ticker.clock())):
+        await ticker.database.write(partial(announce_failures, team_id=team_id, now=ticker.clock()))
 
 
 async def _check_regressions(ticker: Ticker) -> None:
-    find_due = partial(checks.find_due, now=ticker.clock(), is_scheduled=bool(ticker.settings.survey_hours))
+    find_due = partial(find_due_regression_checks, now=ticker.clock(), is_scheduled=bool(ticker.settings.survey_hours))
     for due in await ticker.database.read(find_due):
-        await ticker.database.write_background(partial(checks.place, due=due, now=ticker.clock()))
+        await ticker.database.write_background(partial(place_regression_check, due=due, now=ticker.clock()))
 
 
 async def _send_cve_reports(ticker: Ticker) -> None:
@@ -261,7 +271,7 @@ async def _remove_snapshots(ticker: Ticker) -> None:
 
 
 async def _update_pins(ticker: Ticker) -> None:
-    await unpin.update_due(ticker.database, ticker.clock())
+    await update_due_pins(ticker.database, ticker.clock())
 
 
 async def _roll_up(ticker: Ticker) -> None:

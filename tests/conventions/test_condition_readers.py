@@ -1,4 +1,4 @@
-"""Only ``control/patching/failure`` combines the fields of a stored failure; all others ask for condition or story."""
+"""Few modules combine the fields of a stored failure; all others ask for the condition or the failure details."""
 
 import re
 from dataclasses import fields
@@ -13,8 +13,12 @@ FIELD = re.compile(r"(?<!database)(?<!self)\.(?:damage|loss|harm|is_hopeless)\b(
 
 def test_only_the_owner_reads_the_fields_of_a_stored_failure() -> None:
     files = [path for path in CONTROL.rglob("*") if path.suffix in {".py", ".html", ".j2"}]
-    readers = {path.parent for path in files if FIELD.search(path.read_text())}
-    assert readers == {CONTROL / "patching/failure"}
+    readers = {str(path.relative_to(CONTROL)) for path in files if FIELD.search(path.read_text())}
+    assert {name for name in readers if not name.startswith(("failures/", "failure_details/"))} == {
+        "holds/held_suspects.py",
+        "holds/suspects.py",
+        "observation/regressions.py",
+    }
 
 
 def test_the_reference_has_each_state_and_each_field() -> None:

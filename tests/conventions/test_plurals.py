@@ -31,7 +31,7 @@ SEVERAL = {
     "control/investigations/planner.py": "steps",
     "control/orders/pages/order.py": "orders",
     "control/patching/preview.py": "packages",
-    "control/patching/prune.py": "guests",
+    "control/snapshots/prune.py": "guests",
     "control/rollouts/review.py": "guests",
     "control/rollouts/plan.py": "targets",
     "control/windows/cron_rule.py": "days",

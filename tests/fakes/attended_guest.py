@@ -24,7 +24,7 @@ from nanny_ops.control.assistant import registry
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
-from nanny_ops.control.patching import scheduled_scan
+from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.protocol.assistant import ToolResult
 from tests.fakes import advisory_feeds
 from tests.fakes.night.guest import INIT, LIBRARY, NEW

@@ -10,15 +10,17 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.downgrades import automatic
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.holds import held_suspects
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import prune, result
-from nanny_ops.control.patching.failure import failure_history, held_suspects
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patching import result
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.snapshots import prune
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
@@ -179,7 +181,10 @@ class PackagedFleet(ScheduledFleet):
 
     def suspects(self) -> dict[str, held_suspects.HeldSuspect]:
         """Return those in the list of holds, by package."""
-        return {one.package: one for one in self.database.read_now(lambda tx: held_suspects.of_teams(tx, [TEAM]))}
+        return {
+            one.package: one
+            for one in self.database.read_now(lambda tx: held_suspects.held_suspects_of_teams(tx, [TEAM]))
+        }
 
     def night(self) -> str:
         """Play a check, a night and the week after it; return the morning report."""

@@ -22,8 +22,8 @@ from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.orders import leases, order_service, parent
 from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patching import result
-from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view

@@ -9,9 +9,9 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.failures.failure_history import MAX_FAILURES
 from nanny_ops.control.orders import order_service
-from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.patch import PatchRequest, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, SavedEvidence, Watch
 from nanny_ops.protocol.regression import CRASHED, Regression, RegressionCheck, SuspectedUpdate

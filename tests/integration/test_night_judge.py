@@ -7,8 +7,8 @@ import pytest
 
 from nanny_ops.control.guests import identity
 from nanny_ops.control.guests.identity import Decision, Identity, Known
-from nanny_ops.control.patching import snapshot_retention
 from nanny_ops.control.reports import summary as report_summary
+from nanny_ops.control.snapshots import snapshot_retention
 from nanny_ops.machine.procedure.kept_state import keeping
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next
@@ -54,7 +54,7 @@ def test_a_rollback_without_a_kept_state_breaks_promise_5(monkeypatch: pytest.Mo
 
 
 def test_a_snapshot_that_is_gone_in_the_morning_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshot_retention, "hours_of", lambda _options: 0)
+    monkeypatch.setattr(snapshot_retention, "retention_hours", lambda _options: 0)
     assert verdicts(played(Scenario(guests=("wiki",)))) == {("wiki", Verdict.EVENING_LOST)}
 
 

@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.control.app import prepare
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.gate.availability import Availability
-from nanny_ops.control.patching.store import reboot_store
+from nanny_ops.control.reboots.store import reboot_store
 from nanny_ops.control.rollouts import ring as rollout_ring
 from tests.fakes.simulated_year import HOUR, Year
 

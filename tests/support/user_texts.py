@@ -13,7 +13,7 @@ FOR_PROGRAMS = (
     "control/admin/team.py",
     "control/db/migrations/",
     "control/legacy/",  # what NannyAgent is told
-    "control/patching/store/hold_store.py",  # the name of a lock that all releases must share
+    "control/holds/store/hold_store.py",  # the name of a lock that all releases must share
     "diagnosis/",  # scans of tables and of storage pools
     "lab/pve/",
     "protocol/snapshot.py",  # the description by which stored snapshots are recognized

@@ -9,12 +9,12 @@ from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures.interface import is_broken_despite_success
 from nanny_ops.control.orders.order_kind import find, to_order
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import guest_of
-from nanny_ops.control.patching.failure import left_broken
-from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.release_upgrades.readiness_check import StoredReadiness
+from nanny_ops.control.update_status.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.order import Order
@@ -76,7 +76,7 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         if order.kind == "readiness" and (checked := order.result_as(StoredReadiness).readiness):
             state, text = _READINESS.get(checked.state, checked.state), checked.state_text()
         author = authors[order.created_by]
-        is_broken = left_broken.despite_success(tx, order)
+        is_broken = is_broken_despite_success(tx, order)
         named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, text, is_broken))
     return named
 

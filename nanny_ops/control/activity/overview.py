@@ -17,6 +17,7 @@ from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import agent_problem, fleet, guest_search, left_alone, shared_services
 from nanny_ops.control.fleet.guest_search import Entry
@@ -29,15 +30,13 @@ from nanny_ops.control.guest_state import held, present, seen
 from nanny_ops.control.guest_state.history import NOT_RUN, History
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.guest_state.store import machines
+from nanny_ops.control.holds.interface import ChosenHolds, DangerousPins, dangerous_pins_of_teams
 from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.maintenance import guest
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import repair_wait
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import dangerous_pins, story
-from nanny_ops.control.patching.failure.dangerous_pins import DangerousPins
+from nanny_ops.control.patch_records.interface import waiting_upgrades
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
@@ -186,7 +185,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         unpatched=unpatched,
         unread=story.unread(tx, person.teams),
         weak_symptoms=story.weak_symptoms(tx, person.teams),
-        pin_warnings=dangerous_pins.of_teams(tx, person.teams),
+        pin_warnings=dangerous_pins_of_teams(tx, person.teams),
         running=running.find(tx, person),
         due_soon=set() if is_halted else _due_soon(tx, person, schedules, now),
     )
@@ -238,7 +237,7 @@ def _due_soon(tx: Tx, person: Person, schedules: list[Schedule], now: datetime) 
 
 
 def _waits(tx: Tx, person: Person) -> list[tuple[NamedOrder, RepairWait]]:
-    found = [pair for team_id in person.teams for pair in repair_wait.waiting(tx, team_id)]
+    found = [pair for team_id in person.teams for pair in waiting_upgrades(tx, team_id)]
     return [(named, wait) for order, wait in found for named in order_history.with_names(tx, [order])]
 
 

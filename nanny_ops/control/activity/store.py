@@ -16,7 +16,7 @@ from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
-from nanny_ops.control.patching.prune import PUT_OFF
+from nanny_ops.control.snapshots.prune import PUT_OFF
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
 State = Literal["", "open", "failed", "completed"]

@@ -12,18 +12,20 @@ from nanny_ops.control.agents.agent_service import seen_by
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details.story import TargetStory
+from nanny_ops.control.failures.interface import OutsideRollback, outside_rollbacks_of
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, selection_store
 from nanny_ops.control.guest_state.held import OnHold
-from nanny_ops.control.patching.failure import outside_rollbacks, skips, story
-from nanny_ops.control.patching.failure.story import TargetStory
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import review_store
-from nanny_ops.control.patching.store.package_store import Package
+from nanny_ops.control.holds import skips
 from nanny_ops.control.schedules import hold_list
+from nanny_ops.control.update_status.interface import waiting_updates
+from nanny_ops.control.update_status.package_pattern import first_match
+from nanny_ops.control.update_status.store.package_store import Package
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.package_exception import PackageException
 from nanny_ops.protocol.package_name import stands_for
@@ -54,9 +56,9 @@ class TargetDetail:
         return OnHold.of(row.security for row in self.packages if self.is_held(row.name))
 
     @property
-    def rollbacks(self) -> list[outside_rollbacks.OutsideRollback]:
+    def rollbacks(self) -> list[OutsideRollback]:
         """Return the rollbacks and restores in Proxmox VE that have undone a patch, newest first."""
-        return outside_rollbacks.of(self.upkeep.kept)[::-1]
+        return outside_rollbacks_of(self.upkeep.kept)[::-1]
 
     def is_held(self, package: str) -> bool:
         """Return whether one of the holds matches a package, an application or an image."""
@@ -121,7 +123,7 @@ def _detail(
         upkeep=assessed,
         system=assessed.system,
         support=fleet_end_of_life.get_status(assessed.system, now.date(), end_of_life_store.fetched(tx)),
-        packages=review_store.waiting(tx, [agent.id for agent in active], target),
+        packages=waiting_updates(tx, [agent.id for agent in active], target),
         holds=hold_list.of_target(tx, person.chosen, target_id, own, now),
         orders=order_history.page(tx, history, HISTORY)[0],
         today=story.by_id(tx, [person.chosen]).get(target_id, story.SOUND),

@@ -19,10 +19,10 @@ from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet.store import proxmox_store, selection_store
 from nanny_ops.control.guests import stored_exclusion
+from nanny_ops.control.holds.store import hold_store
+from nanny_ops.control.holds.store.hold_store import HeldPackage
 from nanny_ops.control.installation import announcement
 from nanny_ops.control.installation.problem import Problem
-from nanny_ops.control.patching.store import hold_store
-from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.control.pause import switch
 from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.control.settings import Settings

@@ -26,12 +26,13 @@ from nanny_ops.control.llm import store as llm_store
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.orders.store import retention_store
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching.store import offered_store, package_history_store
+from nanny_ops.control.package_history.interface import compared_package_sets, delete_old_history
 from nanny_ops.control.playbooks.play_report import MAX_ROWS
 from nanny_ops.control.playbooks.store import play_report_store
 from nanny_ops.control.rollouts.store import tested_store
 from nanny_ops.control.schedules.store import schedule_run_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.store import offered_store
 
 #: Hours that a finished enrollment attempt is kept, so that a late poll gets a clear error.
 DEVICE_CODE_HOURS = 24
@@ -91,7 +92,7 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     if settings.operation_retention_days:
         before = now - timedelta(days=settings.operation_retention_days)
         exposure_store.delete_old(tx, before)
-        dropped.append(package_history_store.delete_old(tx, before))
+        dropped.append(delete_old_history(tx, before))
     if settings.play_report_days:
         play_report_store.delete_old(tx, now - timedelta(days=settings.play_report_days))
     play_report_store.delete_excess(tx, MAX_ROWS)
@@ -103,7 +104,7 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
         succession.before_deletion(tx, scope, now)
     inventory_store.delete_abandoned(tx, abandoned)
     offered_store.delete_old(tx, now - timedelta(days=OFFERED_DAYS))
-    needed = tested_store.set_ids(tx) | package_history_store.set_ids(tx)
+    needed = tested_store.set_ids(tx) | compared_package_sets(tx)
     unused = package_set_store.delete_unused(tx, now - timedelta(hours=UNUSED_SET_HOURS), needed)
     enrollment_store.delete_expired_codes(tx, now - timedelta(hours=DEVICE_CODE_HOURS))
     user_store.delete_expired_tokens(tx, now)

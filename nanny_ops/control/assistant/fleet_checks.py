@@ -19,8 +19,8 @@ from nanny_ops.control.findings.tracking import SETTLE, Sighting
 from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.storage import FULL, NO_LONGER_FULL
 from nanny_ops.control.fleet.store import snapshot_store, task_store
-from nanny_ops.control.patching import guest_disks
 from nanny_ops.control.schedules import cover as schedule_cover
+from nanny_ops.control.snapshots.interface import thin_pools_in
 from nanny_ops.protocol.agents.policy import has_chosen_scripts
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.finding import FindingKind
@@ -207,7 +207,7 @@ def _storages(view: FleetView) -> tuple[Details, set[Target]]:
 def _add_metadata(view: FleetView, item: Target, found: dict[Target, str | None], easing: set[Target]) -> None:
     """Add the metadata of a thin pool to the detail of its storage; it can run out while the data is nearly empty."""
     node = view.nodes.get((item.scope, item.node))
-    pool = guest_disks.thin_pools_in(node.body).get(item.name) if node and node.is_up else None
+    pool = thin_pools_in(node.body).get(item.name) if node and node.is_up else None
     if pool is None or pool.metadata_used < pool.metadata_limit * METADATA_RELIEVED:
         return
     if pool.metadata_used >= pool.metadata_limit * METADATA_FULL:

@@ -17,6 +17,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.fleet import patch_status, series, usage, usage_summary
 from nanny_ops.control.fleet.data_source import Sources, reading_of, sources_of
 from nanny_ops.control.fleet.fleet import MAX_ROWS
@@ -24,7 +25,6 @@ from nanny_ops.control.fleet.rollup import day_number
 from nanny_ops.control.fleet.store import proxmox_store, selection_store, storage_store
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.usage_summary import DaySummary
-from nanny_ops.control.patching.failure import story
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NotFound, ValidationFailed

@@ -12,7 +12,7 @@ import msgspec
 from nanny_ops.control.console.display import duration, plural, short, words
 from nanny_ops.control.orders.label import ORDER_LABELS as ORDER_LABELS
 from nanny_ops.control.orders.label import order_label as order_label
-from nanny_ops.control.patching.spec import PatchSummary
+from nanny_ops.control.patch_records.spec import PatchSummary
 from nanny_ops.control.windows import rhythm
 from nanny_ops.protocol.logic import plan_words, remedy, schedule_words, target_key
 from nanny_ops.protocol.maintenance import MaintenanceOptions

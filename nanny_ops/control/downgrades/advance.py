@@ -6,12 +6,13 @@ from nanny_ops.control.downgrades import ending, facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import Step
+from nanny_ops.control.failures import failure_history, recent_updates
+from nanny_ops.control.failures.interface import Downgraded, not_restarted, services_awaiting_restart
+from nanny_ops.control.observation.interface import confirm_faulty_updates
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import confirmation, downgrade_effect, failure_history, recent_updates
-from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import StaleService, restored
@@ -60,7 +61,7 @@ class _Course:
         progress.on_trial = [] if report.rolled_back else report.downgraded
         progress.has_changed |= bool(progress.on_trial)
         progress.needs_reboot, progress.restarted = bool(report.reboot_required), report.restarted
-        progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
+        progress.not_restarted = [one.name for one in not_restarted(report, progress.on_trial)]
         if progress.on_trial:
             progress.changed_at, progress.symptom = patch_downgrade.ended_at(patch, self._run.now), "unknown"
         if progress.on_trial and patch.outcome in GOOD and verdict.level not in DOWN:
@@ -84,7 +85,7 @@ class _Course:
 
     def _note_restarts(self) -> list[StaleService]:
         """Record and return the services whose restart the downgrade waits for."""
-        services = downgrade_effect.waiting(self._machine.status, self._judged())
+        services = services_awaiting_restart(self._machine.status, self._judged())
         self._progress.waits_for = [one.name for one in services]
         return services
 
@@ -120,7 +121,7 @@ class _Course:
             failure_history.blame_downgraded(self._tx, place, guilty, others)
         reported = [key for key in ended if key not in (symptoms.DAMAGE, symptoms.PROBES)]
         if reported and len({one.source for one in updates}) == 1:
-            confirmation.confirm(self._tx, place, updates, reported, self._run.now)
+            confirm_faulty_updates(self._tx, place, updates, reported, self._run.now)
 
     def _place(self, step: Step, draft: StoredOrder, activity: str) -> None:
         if self._progress.is_cancelled:

@@ -14,13 +14,13 @@ from nanny_ops.control.downgrades import kind as downgrade_kind
 from nanny_ops.control.downgrades import steps, symptoms
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
 from nanny_ops.control.downgrades.search import ordering
+from nanny_ops.control.failures import failure_history, recent_updates, searches
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import failure_history, recent_updates, searches
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.downgrade_run import SearchStep
 from nanny_ops.protocol.logic import remedy
 from nanny_ops.protocol.logic.step_end import StepEnd

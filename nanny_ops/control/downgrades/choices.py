@@ -9,9 +9,10 @@ from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
-from nanny_ops.control.patching.failure import condition, failure_history, regressions
-from nanny_ops.control.patching.package_pattern import bare_name
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.failures import condition, failure_history
+from nanny_ops.control.observation.interface import open_regressions_at
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.update_status.package_pattern import bare_name
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeChoice
 from nanny_ops.protocol.patch_report import restored
@@ -60,7 +61,7 @@ def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
     own = failure_history.at(tx, machine.place)
     is_broken = condition.needs_repair_check(own)
     likely, possible = (list(own.likely), list(own.candidates or own.versions.guessed)) if is_broken else ([], [])
-    likely += [version for one in regressions.open_at(tx, machine.place) for version in one.likely]
+    likely += [version for one in open_regressions_at(tx, machine.place) for version in one.likely]
     return [name for name, _ in likely], [name for name, _ in possible]
 
 

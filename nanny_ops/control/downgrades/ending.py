@@ -6,8 +6,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import facts
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.failure_details import downgrade_offer
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.interface import restart_step, still_running_clause
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, failure_history
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -79,9 +81,9 @@ def not_in_effect(machine: Machine, progress: Progress, services: Sequence[Stale
     verify = Advice.of("after the restart, ", step) if progress.symptoms else f"then test {machine.name} yourself"
     return result_record.of(
         f"{_done(progress)}; not yet in effect",
-        status=downgrade_effect.still_run([one.name for one in services]),
+        status=still_running_clause([one.name for one in services]),
         failure=facts.failures(progress, progress.symptoms),
-        action=[downgrade_effect.restart_step(services, machine.place.key, machine.named), verify],
+        action=[restart_step(services, machine.place.key, machine.named), verify],
     )
 
 

@@ -5,9 +5,10 @@ from collections.abc import Sequence
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.failure_details import downgrade_offer, patch_story
+from nanny_ops.control.failures.interface import MAX_NAMED_SERVICES, still_running_clause
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, patch_story
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import record_text, result_record
 from nanny_ops.protocol.action import Action, Advice
@@ -68,10 +69,10 @@ def missing_fixes(progress: Progress, updates: Sequence[RecentUpdate], until: st
 
 def of_restarts(machine: Machine, progress: Progress) -> ResultRecord:
     """Return the restarted services, and the programs that run the newer version until a reboot."""
-    record = result_record.of(restarted=first_of(progress.restarted, downgrade_effect.NAMED))
+    record = result_record.of(restarted=first_of(progress.restarted, MAX_NAMED_SERVICES))
     reboot = Advice.of("run ", Action.REBOOT(machine.named), " when convenient")
     if others := [name for name in progress.not_restarted if name not in progress.waits_for]:
-        record = record.adding(note=f"{downgrade_effect.still_run(others)} until a restart", action=reboot)
+        record = record.adding(note=f"{still_running_clause(others)} until a restart", action=reboot)
     if progress.needs_reboot:
         record = record.adding(note="some programs may run the newer version until a reboot", action=reboot)
     return record

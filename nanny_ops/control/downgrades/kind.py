@@ -16,11 +16,11 @@ from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
 from nanny_ops.control.downgrades.search import driver
+from nanny_ops.control.failures import recent_updates
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.parent import ParentKind, lock
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import recent_updates
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, DowngradeRun
 from nanny_ops.protocol.operation import OPEN, Status

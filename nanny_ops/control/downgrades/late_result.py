@@ -7,8 +7,10 @@ import msgspec
 from nanny_ops.control.downgrades import ending, facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
+from nanny_ops.control.failure_details import downgrade_offer
+from nanny_ops.control.failures import failure_history, recent_updates
+from nanny_ops.control.failures.interface import services_awaiting_restart
 from nanny_ops.control.orders import lifecycle
-from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, failure_history, recent_updates
 from nanny_ops.protocol.downgrade_run import SymptomState
 from nanny_ops.protocol.logic import silence
 from nanny_ops.protocol.regression import COUNTED
@@ -50,7 +52,7 @@ def _in_effect_since(run: ParentOrder, machine: Machine) -> datetime | None:
     done = recent_updates.record_of(machine.status).downgraded
     own = [one for one in done if one.update in run.progress.on_trial]
     is_followed = any(one not in own and one.at > run.progress.changed_at for one in done)
-    if len(own) < len(run.progress.on_trial) or is_followed or downgrade_effect.waiting(machine.status, own):
+    if len(own) < len(run.progress.on_trial) or is_followed or services_awaiting_restart(machine.status, own):
         return None
     return max(one.at for one in own)
 

@@ -6,13 +6,14 @@ from datetime import datetime
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import downgrade_offer
+from nanny_ops.control.failures import recent_updates
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate, Refusal
 

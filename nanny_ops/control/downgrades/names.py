@@ -10,13 +10,14 @@ from nanny_ops.control.applications.status import Known
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.failures import recent_updates
+from nanny_ops.control.failures.interface import undone_versions
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching.failure import recent_updates, undone_patch
-from nanny_ops.control.patching.package_pattern import bare_name
-from nanny_ops.control.patching.store import offered_store
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status.package_pattern import bare_name
+from nanny_ops.control.update_status.store import offered_store
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import downgrade, image_name, updater
@@ -77,7 +78,7 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
 
 def _lost_version(tx: Tx, machine: Machine, name: str, present: Collection[str]) -> str:
     """Return the version of a package that an undone patch had installed, unless the target has it again."""
-    lost = {version for one, version in undone_patch.lost_versions(tx, machine.status) if bare_name(one) == name}
+    lost = {version for one, version in undone_versions(tx, machine.status) if bare_name(one) == name}
     return max(lost, default="") if lost.isdisjoint(present) else ""
 
 

@@ -15,10 +15,11 @@ from nanny_ops.control.downgrades import kernel as downgrade_kernel
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.downgrades.search import planning
+from nanny_ops.control.failure_details import downgrade_offer, story
+from nanny_ops.control.failures import failure_history, recent_updates
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import options
-from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates, story
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import options
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.action import Action, Advice

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
+from nanny_ops.control.failures.interface import Damage
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SearchAnswer, SearchQuestion, SearchStep, SymptomState
 from nanny_ops.protocol.operation import Outcome

@@ -10,12 +10,13 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, SearchProgress
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, script_support
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records import image
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patching import script_support
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.patch_scripts.distribution import SERVED, WITH_DOWNGRADES

@@ -10,8 +10,8 @@ import msgspec
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.logic import silence
 from nanny_ops.protocol.patch_report import restored

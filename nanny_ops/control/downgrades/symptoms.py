@@ -7,18 +7,13 @@ from datetime import datetime, timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.symptom_result import SymptomCheck
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failures import condition, failure_history, recent_updates, repair_check
+from nanny_ops.control.failures.interface import KnownRegression
+from nanny_ops.control.observation.interface import open_regressions_at
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import (
-    condition,
-    failure_history,
-    recent_updates,
-    regressions,
-    repair_check,
-    story,
-)
-from nanny_ops.control.patching.failure.known_regression import KnownRegression
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import ProbeResult, restored
@@ -42,7 +37,7 @@ def known(tx: Tx, machine: Machine) -> dict[str, str]:
     if needs_repair(machine):
         told = story.at(tx, machine.agent.team_id, machine.place).story
         found[DAMAGE] = told.gist() if told else ""
-    current = regressions.open_at(tx, machine.place)
+    current = open_regressions_at(tx, machine.place)
     found |= {one.symptom.key: one.symptom.text for one in current if one.is_regression}
     return found or {one.symptom.key: one.symptom.text for one in current}
 
@@ -53,7 +48,7 @@ def keys(tx: Tx, machine: Machine, request: DowngradeRequest) -> list[str]:
     A search is for one failure, since an unrelated open failure would outlast every downgrade.
     """
     found = list(known(tx, machine))
-    current = regressions.open_at(tx, machine.place)
+    current = open_regressions_at(tx, machine.place)
     if request.probes:
         unrelated = [one.symptom.key for one in current if request.search or not one.is_regression]
         return [*(key for key in found if key not in unrelated), PROBES]

@@ -26,7 +26,8 @@ from nanny_ops.control.fleet.store import (
 from nanny_ops.control.fleet.store.proxmox_store import Node
 from nanny_ops.control.guests import succession
 from nanny_ops.control.guests.store import record_store
-from nanny_ops.control.patching.store import hold_store, package_store
+from nanny_ops.control.holds.store import hold_store
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.text.clock import EPOCH, SECOND
 

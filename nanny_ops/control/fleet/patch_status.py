@@ -1,7 +1,7 @@
 """Patch status of targets: pending updates, required reboots, and end of support.
 
 A target that was never scanned, or not recently, is unknown and never up to date; neither is one on which an order has
-left a security fix uninstalled, nor a guest that is left alone. ``patching.status_update`` writes what this module
+left a security fix uninstalled, nor a guest that is left alone. ``update_status.status_update`` writes what this module
 reads.
 """
 

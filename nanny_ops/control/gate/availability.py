@@ -20,6 +20,7 @@ from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.dependencies.graph import Graph
 from nanny_ops.control.dependencies.name_server import NameServers
 from nanny_ops.control.dependencies.storage_server import Served
+from nanny_ops.control.failures import searches
 from nanny_ops.control.fleet import guest_status
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
@@ -29,8 +30,7 @@ from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.gate.rules import Objection, Rule
 from nanny_ops.control.gate.store import UnsettledTarget
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import searches
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.support import validators
 from nanny_ops.control.windows.guest_windows import GuestWindows
 from nanny_ops.protocol.logic import target_key

@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 
+from nanny_ops.control.failures import condition
+from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.rules import Objection, Rule
-from nanny_ops.control.patching.failure import condition
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.protocol.text.plural import counted
 
 

@@ -16,7 +16,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.action import Advice

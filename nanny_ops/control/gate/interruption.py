@@ -7,12 +7,12 @@ repair of a guest that a patch has broken. A rollout and a maintenance ask for t
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching.failure import condition
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
 from nanny_ops.control.pause import switch
 from nanny_ops.control.windows import guest_windows
 from nanny_ops.control.windows.guest_windows import Allowance, GuestWindows

@@ -14,17 +14,16 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.gate import interruption, patch_gate
 from nanny_ops.control.gate.patch_gate import PatchGate
+from nanny_ops.control.holds import withholding
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, Request, Response, Result
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching.failure import withholding
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patching.kind import PatchKind
-from nanny_ops.control.patching.reboot import RebootKind
-from nanny_ops.control.patching.restart import RestartKind
-from nanny_ops.control.patching.rollback import RollbackKind
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.reboots.interface import RebootKind, RestartKind
+from nanny_ops.control.snapshots.rollback import RollbackKind
 from nanny_ops.protocol.agents.restart import RestartRequest
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.order import Order, OrderResult

@@ -6,14 +6,14 @@ from functools import cached_property
 from typing import Self
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition, failure_history
+from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate import earlier_failures, schedule_limits
 from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.rules import Answer, Objection, Obstacle, Rule, Way
-from nanny_ops.control.patching.failure import condition, failure_history
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.protocol.rollout import SERVICE_TAGS, RolloutRequest, RolloutTerms
 
 _STOPS = frozenset({Answer.WAIT, Answer.WAIT_BRIEFLY, Answer.LEAVE_OUT})

@@ -7,12 +7,12 @@ from functools import cached_property
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures.interface import undone_patch_ids
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guest_state import store
 from nanny_ops.control.guest_state.store import Machine, Patch, Planned
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.store import failure_history_store
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.verdict import PASSED
 
@@ -118,7 +118,7 @@ def last_of(tx: Tx, teams: Collection[str], ids: Collection[str]) -> dict[str, A
     """Return the last patch of each guest of a page, however old that is."""
     machines = Machines(store.guests_among(tx, ids))
     patches = store.last_patches_of(tx, machines.by_id.values())
-    undone = failure_history_store.undone_patches(tx, teams)
+    undone = undone_patch_ids(tx, teams)
     return {key: in_hindsight(one, undone) for key, one in last(tx, machines, patches).items()}
 
 

@@ -5,12 +5,13 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures.interface import outside_rollbacks_of_teams
 from nanny_ops.control.guest_state import store
 from nanny_ops.control.guest_state.attempt import Attempt, Mark
 from nanny_ops.control.guest_state.history import History
-from nanny_ops.control.patching import rollback, status_update
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import outside_rollbacks
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.snapshots import rollback
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.result_record import ResultRecord
 
@@ -43,7 +44,7 @@ def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
         if machine := history.machines.at(status_update.place(tx, order), order.created_at):
             requested = Attempt(machine, order.created_at, Mark.ROLLED_BACK, order.id)
             found[machine.id].append(Loss(requested, rollback.discarded(tx, order), is_requested=True))
-    for place, some in outside_rollbacks.of_teams(tx, history.teams).items():
+    for place, some in outside_rollbacks_of_teams(tx, history.teams).items():
         for outside in some:
             if outside.at >= since and (machine := history.machines.at(place, outside.since)):
                 undone = Attempt(machine, outside.at, Mark.ROLLED_BACK, outside.patch_id)

@@ -11,8 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.guest_state.attempt import Attempt, Mark
 from nanny_ops.control.guest_state.history import History
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.holds.interface import ChosenHolds, Suspects
 from nanny_ops.control.reports import held_back, results
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject

@@ -7,13 +7,15 @@ from datetime import datetime
 from typing import NamedTuple, Self
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import held_versions
 from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.present import State
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import held_suspects, held_versions, skips
-from nanny_ops.control.patching.store import package_store, patch_store
+from nanny_ops.control.holds import skips
+from nanny_ops.control.holds.interface import ChosenHolds, held_suspects_of_teams
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
 from nanny_ops.protocol.patch_report import restored
 
@@ -41,7 +43,7 @@ def find(
     names = defaultdict[str, set[str]](set, {key: set(state.fixes) for key, state in states.items() if state.fixes})
     unheld = defaultdict[str, set[str]](set, {key: set(some) for key, some in names.items()})
     listed = set[tuple[str, str]]()  # an update that has both kinds of hold counts once
-    for suspect in held_suspects.of_teams(tx, teams):
+    for suspect in held_suspects_of_teams(tx, teams):
         for machine in filter(None, map(machines.by_place.get, suspect.targets)):
             updates[held_versions.describe([(suspect.package, suspect.version)])].add(machine.id)
             names[machine.id].add(suspect.package)

@@ -6,12 +6,12 @@ from datetime import date, datetime, time, timedelta
 from itertools import product
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures.interface import undone_patch_ids
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guest_state import attempt, store
 from nanny_ops.control.guest_state.attempt import Attempt, Machines, Mark
 from nanny_ops.control.guest_state.store import Machine, Rollout
-from nanny_ops.control.patching.store import failure_history_store
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules.store import schedule_store
@@ -54,7 +54,7 @@ class History:
         #: The attempts of rollouts that have no order.
         self.omitted = [*self._not_reached(), *self._not_planned()]
         decisive = {key for target in self._irregular if (key := target.orders.get("patch"))}
-        self._undone = failure_history_store.undone_patches(tx, teams)
+        self._undone = undone_patch_ids(tx, teams)
         decisive.update(*self._undone.values())
         patches = store.last_and_failed_patches(tx, teams, self.since, decisive)
         failed = self._attempts([patch for patch in patches if patch.level not in PASSED or patch.id in decisive])

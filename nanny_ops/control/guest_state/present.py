@@ -11,6 +11,10 @@ from typing import Literal, get_args
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details.story import TargetStory
+from nanny_ops.control.failures import condition, failure_history, held_versions, searches
+from nanny_ops.control.failures.searches import RunningSearch
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.guest_state import discarded, entries, undone_fixes
 from nanny_ops.control.guest_state.attempt import Attempt, Mark
@@ -19,10 +23,7 @@ from nanny_ops.control.guest_state.entries import Told
 from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.guest_state.store import Machine
 from nanny_ops.control.guest_state.undone_fixes import UndoneFixes
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import condition, failure_history, held_versions, searches, story
-from nanny_ops.control.patching.failure.searches import RunningSearch
-from nanny_ops.control.patching.failure.story import TargetStory
+from nanny_ops.control.holds.interface import ChosenHolds
 from nanny_ops.control.reports import wording
 from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.held_back import HOLDS

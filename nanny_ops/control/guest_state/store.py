@@ -21,7 +21,7 @@ from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.verdict import PASSED

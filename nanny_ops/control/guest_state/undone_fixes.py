@@ -5,13 +5,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import searches
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.store import Machine
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import searches
-from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.store import package_store
-from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.control.holds.interface import ChosenHolds, Suspects
+from nanny_ops.control.update_status.store import package_store
+from nanny_ops.control.update_status.store.offered_store import Version
 
 
 @dataclass(frozen=True)

@@ -17,7 +17,8 @@ from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import guest_of
-from nanny_ops.control.patching import options, safeguards
+from nanny_ops.control.patch_records import options
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.playbooks import inventory as playbook_inventory
 from nanny_ops.control.playbooks import runs as playbook_run
 from nanny_ops.control.playbooks.catalogue import Catalogue, require_ansible

@@ -3,10 +3,11 @@
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failures import repair_check
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import repair_check, story
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep

@@ -27,7 +27,7 @@ from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
+from nanny_ops.control.update_status import status_update
 from nanny_ops.errors import Conflict, Forbidden, NannyError
 from nanny_ops.protocol.diagnosis import Diagnosis, Endpoint, Peer
 from nanny_ops.protocol.operation import ENDED

@@ -6,17 +6,17 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.interface import is_release_upgrade
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PackageChange
@@ -132,7 +132,7 @@ def _facts(failure: Failure, report: PatchReport, check: PatchReport) -> dict[st
 
 def _packages(tx: Tx, patch: StoredOrder, report: PatchReport) -> list[PackageChange]:
     changes = [change for change in failure_history.tried(tx, patch) if is_for_package_manager(change.name)]
-    if not changes and report.rehearsal and patch_upgrade.is_upgrade(patch):  # which no search has a use for
+    if not changes and report.rehearsal and is_release_upgrade(patch):  # which no search has a use for
         pairs = (entry.partition("=") for entry in report.rehearsal.versions)
         return [PackageChange(name=name, version=version) for name, _, version in pairs]
     return changes

@@ -13,6 +13,7 @@ from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import searches
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.store.patch_status_store import MAX_KEYS_PER_QUERY
 from nanny_ops.control.gate import store as gate_store
@@ -21,8 +22,7 @@ from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import searches
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError

@@ -13,7 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.capacity import Bounds
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.options import script_arguments
+from nanny_ops.control.patch_records.options import script_arguments
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.realtime import REBOOT_OPERATIONS

@@ -14,8 +14,8 @@ from nanny_ops.control.fleet.proxmox import Uptimes
 from nanny_ops.control.orders import leases, lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import RebootProof
-from nanny_ops.control.patching.store import reboot_store
+from nanny_ops.control.patch_records.spec import RebootProof
+from nanny_ops.control.reboots.interface import list_unconfirmed_reboots
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import OPEN, Ack, Outcome, Status
@@ -54,7 +54,7 @@ def fail(tx: Tx, agent: HostAgent, reboot_id: str, error: str, now: datetime) ->
 
 def observe_uptimes(tx: Tx, uptimes: Uptimes) -> None:
     """Record which reboots the uptimes prove; the next sweep completes them."""
-    unconfirmed = reboot_store.list_unconfirmed(tx, uptimes.received_at - LATE_BOOT_GRACE, uptimes.scope)
+    unconfirmed = list_unconfirmed_reboots(tx, uptimes.received_at - LATE_BOOT_GRACE, uptimes.scope)
     if not unconfirmed:
         return
     guests = {f"lxc:{guest.vmid}": guest.uptime for guest in uptimes.containers if guest.status == "running"}
@@ -76,7 +76,7 @@ def confirms_reboot(order: StoredOrder, began: datetime) -> bool:
 
 def complete_confirmed(tx: Tx, now: datetime) -> list[StoredOrder]:
     """Complete the reboots that are proved, and return them."""
-    found = reboot_store.list_unconfirmed(tx, now - LATE_BOOT_GRACE)
+    found = list_unconfirmed_reboots(tx, now - LATE_BOOT_GRACE)
     return [
         _complete(tx, order, began, now)
         for order in found

@@ -16,10 +16,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.guests import named_guests
 from nanny_ops.control.guests.named_guests import NamedGuests
+from nanny_ops.control.holds import release as suspect_release
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
-from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.schedules import conflict, own_window, schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import rhythm, window_service

@@ -6,6 +6,7 @@ from dataclasses import replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import node_storage
 from nanny_ops.control.fleet import own_machine, selection
+from nanny_ops.control.forecasts.forecast import Forecast, Work
 from nanny_ops.control.maintenance import last_seen, own_snapshots, trial
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
@@ -13,7 +14,6 @@ from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
 from nanny_ops.protocol.maintenance import MaintenanceNode

@@ -7,14 +7,14 @@ from typing import Literal
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.failures import failure_history, repair_check
 from nanny_ops.control.fleet.patch_status import place_of
+from nanny_ops.control.forecasts import estimate
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import estimate
-from nanny_ops.control.patching.failure import failure_history, repair_check
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep

@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition, failure_history
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
 from nanny_ops.control.fleet.target_id import TargetId
@@ -19,12 +20,12 @@ from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import prune
-from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.failure import condition, failure_history
-from nanny_ops.control.patching.store import patch_store, prune_store
+from nanny_ops.control.patch_records.interface import upgrade_keeps_snapshot
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import state as rollout_state
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.snapshots import prune
+from nanny_ops.control.snapshots.interface import is_pruning_switched_off
 from nanny_ops.protocol.drain import ClusterReading
 from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
@@ -105,7 +106,7 @@ def _why_kept(run: MaintenanceRun, rows: Sequence[Snapshot], names: Sequence[str
         return f"{kept} is a kept state. 'nanny-ops snapshot show {kept}' says how to remove it early."
     if len(rows) < len(names):
         return "No finished patch is known to have taken these snapshots."
-    if prune_store.is_switched_off(run.tx):
+    if is_pruning_switched_off(run.tx):
         return "The setting snapshot_prune is off."
     if failure := run.progress.failed_removals.get(str(rows[0].vmid)):
         return f"Removing the snapshots failed. {failure}"
@@ -143,7 +144,7 @@ def _open_rollout(tx: Tx, row: Snapshot) -> StoredOrder | None:
 
 def _need_of_patch(tx: Tx, row: Snapshot, now: datetime) -> str:
     made_at = row.made_at or row.created_at
-    if row.state != "rolled_back" and patch_upgrade.keeps_snapshot(tx, row.operation_id, made_at, now):
+    if row.state != "rolled_back" and upgrade_keeps_snapshot(tx, row.operation_id, made_at, now):
         return f"{row.name} is the only rollback path from a release upgrade."
     if parent := _open_rollout(tx, row):
         targets = rollout_store.targets_among(tx, parent.id, [row.target])

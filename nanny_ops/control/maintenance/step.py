@@ -13,6 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
+from nanny_ops.control.failures import condition, repair_check
 from nanny_ops.control.fleet import patch_status, shared_services
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.maintenance import allowed_time, guest, member, own_snapshots, trial
@@ -24,12 +25,12 @@ from nanny_ops.control.maintenance.run import ACTIVITY, MaintenanceRun
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import kernel, package
-from nanny_ops.control.patching.failure import condition, repair_check
-from nanny_ops.control.patching.reboot_overrun import LATE_REPORT
-from nanny_ops.control.patching.spec import PatchSummary, RebootProof
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.spec import PatchSummary, RebootProof
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.reboots import kernel
+from nanny_ops.control.reboots.interface import LATE_REBOOT_REPORT
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.update_status import package
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.drain import ClusterReading, Gate
 from nanny_ops.protocol.logic import not_running, trial_text
@@ -150,8 +151,8 @@ def _await_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder
         return min(due, run.now + FALLBACK)
     if progress.waiting_since is None or progress.waiting_since < due:
         progress.waiting_since = run.now
-    if run.now < progress.waiting_since + LATE_REPORT:
-        return progress.waiting_since + LATE_REPORT
+    if run.now < progress.waiting_since + LATE_REBOOT_REPORT:
+        return progress.waiting_since + LATE_REBOOT_REPORT
     run.halt(
         node,
         "The node did not come back from its reboot in time. Check its console, and resume the maintenance when the "

@@ -3,7 +3,7 @@
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import kernel
+from nanny_ops.control.reboots import kernel
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.drain import ClusterReading
 from nanny_ops.protocol.kernel_trial import KernelTrialOutlook

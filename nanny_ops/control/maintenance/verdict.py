@@ -3,7 +3,7 @@
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.protocol.logic.judge import Facts
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest
 from nanny_ops.protocol.operation import Outcome, Status

@@ -8,9 +8,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import IS_APPLIED_PATCH, operations
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import rollback
-from nanny_ops.control.patching.history import recording
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.package_history.interface import record_earlier_patch, record_rollback
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.snapshots import rollback
 from nanny_ops.protocol.patch_report import restored
 
 log = structlog.get_logger()
@@ -32,11 +32,11 @@ def fill(tx: Tx) -> None:
 
 def _record(tx: Tx, order: StoredOrder) -> None:
     if order.kind == "rollback":
-        recording.after_rollback(tx, order, order.request_as(rollback.RollbackSpec).snapshot, is_done=True)
+        record_rollback(tx, order, order.request_as(rollback.RollbackSpec).snapshot, is_done=True)
         return
     try:
         report = restored(patch_store.report_of(tx, order.id) or {})
     except _ODD as error:
         log.warning("a report has an unknown shape; the history has only its list", order=order.id, reason=repr(error))
         report = None
-    recording.after_earlier_patch(tx, order, patch_store.changes_of(tx, order.id), report)
+    record_earlier_patch(tx, order, patch_store.changes_of(tx, order.id), report)

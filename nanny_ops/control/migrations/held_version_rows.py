@@ -9,11 +9,10 @@ from sqlalchemy import Text, cast, select, update
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.saved_copy import saved_copies
+from nanny_ops.control.failures.interface import FAILURE_HISTORY_KEY, put_versions
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.losses.copies import PURPOSE
 from nanny_ops.control.migrations import version_lists
-from nanny_ops.control.patching.store import failure_history_store
-from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.support import secret_box
 
 log = structlog.get_logger()
@@ -22,18 +21,18 @@ log = structlog.get_logger()
 def fill(tx: Tx) -> None:
     """Convert each history. The bodies are read as text, since the JSON functions fail on a single odd row."""
     text = cast(upkeep.c.body, Text)
-    chosen = select(upkeep.c.team_id, upkeep.c.scope, upkeep.c.target).where(text.contains(f'"{KEY}"'))
+    chosen = select(upkeep.c.team_id, upkeep.c.scope, upkeep.c.target).where(text.contains(f'"{FAILURE_HISTORY_KEY}"'))
     for team_id, scope, target in tx.connection.execute(chosen).all():
         place = (upkeep.c.scope == scope) & (upkeep.c.target == target)
         try:
             body = json.loads(tx.connection.execute(select(text).where(place)).scalar_one())
-            history = version_lists.converted(body[KEY])
+            history = version_lists.converted(body[FAILURE_HISTORY_KEY])
         except (msgspec.ValidationError, KeyError, TypeError, ValueError) as error:
             log.warning("a failure history has an unknown shape, and was not changed", target=target, reason=str(error))
             continue
-        failure_history_store.put_versions(tx, team_id, TargetId(scope, target), history.pop("versions")["rows"])
-        if history != body[KEY]:
-            tx.connection.execute(update(upkeep).where(place).values(body=body | {KEY: history}))
+        put_versions(tx, team_id, TargetId(scope, target), history.pop("versions")["rows"])
+        if history != body[FAILURE_HISTORY_KEY]:
+            tx.connection.execute(update(upkeep).where(place).values(body=body | {FAILURE_HISTORY_KEY: history}))
 
 
 def convert_copies(tx: Tx) -> None:

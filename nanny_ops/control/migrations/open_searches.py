@@ -15,10 +15,11 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Ending, Progress, SearchProgress
+from nanny_ops.control.failure_details import downgrade_offer
+from nanny_ops.control.failures import recent_updates
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.action import Action

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from nanny_ops.control.patching.failure.version_table import Evidence, Row, Source, State, Version
+from nanny_ops.control.failures.version_table import Evidence, Row, Source, State, Version
 
 Json = dict[str, Any]
 #: The keys of a history that the rows replace.

@@ -8,15 +8,15 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.holds.interface import ChosenHolds
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import announcement
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.interface import waiting_fixes
 from nanny_ops.protocol.rollout import MAX_TARGETS
 
 
@@ -58,6 +58,6 @@ def _are_all_held(tx: Tx, team_id: str, record: Record, holds: ChosenHolds) -> b
     """Return whether each new fix of an announcement is held wherever it is pending."""
     detail = record["detail"]
     new = set(detail["packages"][: detail["new"]])
-    rows = [row for row in announcement.waiting(tx, team_id) if f"{row.name} {row.candidate}" in new]
+    rows = [row for row in waiting_fixes(tx, team_id) if f"{row.name} {row.candidate}" in new]
     is_complete = bool(rows) and len(new) == detail["new"]
     return is_complete and all(row.name in holds.on(row.agent_id, row.target).security for row in rows)

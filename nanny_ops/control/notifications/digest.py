@@ -9,11 +9,11 @@ from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.failures.interface import broken_targets
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import message
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.message import Message
-from nanny_ops.control.patching.failure import left_broken
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.results import Result
@@ -45,7 +45,7 @@ def of_subject(
         "digest", stamp(event.at), report.severity, report.title, report.lead, report.in_brief(), address, path
     )
     problems = [child for child in children if _result(child) != "succeeded"]
-    broken = left_broken.places(tx, subject.team_id)
+    broken = broken_targets(tx, subject.team_id)
     to_repair = {child.place: child.guest or child.hostname for child in children if child.place in broken}
     data = {
         "seq": event.seq,

@@ -11,16 +11,13 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.holds.interface import ChosenHolds
 from nanny_ops.control.notifications import rule, step_event
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import announcement
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.store import announcement_store
-from nanny_ops.control.patching.store.package_store import PackageOnTarget
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.state import request_of
@@ -29,6 +26,8 @@ from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.interface import announced_fixes, describe_waiting_fixes, waiting_fixes
+from nanny_ops.control.update_status.store.package_store import PackageOnTarget
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
@@ -49,8 +48,8 @@ def narrow(
         return record
     detail = record["detail"]
     if record["kind"] == "security.waiting":
-        earlier = [fix for fix, at in announcement_store.of_team(tx, target.team_id).items() if at != event.at]
-        detail = announcement.describe(_unattended_fixes(tx, target.team_id, settings, now), set(earlier))
+        earlier = [fix for fix, at in announced_fixes(tx, target.team_id).items() if at != event.at]
+        detail = describe_waiting_fixes(_unattended_fixes(tx, target.team_id, settings, now), set(earlier))
         is_handled = not detail["new"]
     else:
         step = rule.step_of(tx, record) if subject and _sends_report(subject.parent) else None
@@ -93,7 +92,7 @@ def _unattended_fixes(tx: Tx, team_id: str, settings: Settings, now: datetime) -
         for machine in selection.all_candidates(tx, team_id)
         if (owner := machine.guest or machine.agent)
     }
-    waiting = [(places.get(row.guest_id or row.agent_id), row) for row in announcement.waiting(tx, team_id)]
+    waiting = [(places.get(row.guest_id or row.agent_id), row) for row in waiting_fixes(tx, team_id)]
     pending: dict[TargetId, set[str]] = {}
     for place, row in waiting:
         if place is not None:

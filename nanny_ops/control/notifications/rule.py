@@ -9,13 +9,13 @@ from typing import Any
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import FAILURE_FOUND, OWN_PROBLEM, REGRESSION_FOUND
 from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.failures import searches
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import searches
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.verdict import TONES, worst

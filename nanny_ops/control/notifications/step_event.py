@@ -3,10 +3,10 @@
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target

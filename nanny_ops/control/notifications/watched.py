@@ -12,12 +12,12 @@ from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.update_status.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.rollout import MAX_TARGETS
 from nanny_ops.protocol.verdict import DOWN

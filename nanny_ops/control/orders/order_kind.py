@@ -280,7 +280,7 @@ MODULES = {
     "maintenance": "maintenance.kind",
     "patch": "gate.kind",
     "playbook": "playbooks.kind",
-    "prune": "patching.prune",
+    "prune": "snapshots.prune",
     "readiness": "release_upgrades.readiness_check",
     "reboot": "gate.kind:REBOOT",
     "restart": "gate.kind:RESTART",
@@ -288,8 +288,8 @@ MODULES = {
     "rollout": "rollouts.kind",
     "run": "chat.chat_run",
     "synthetic": "documents.synthetic",
-    "unpin": "patching.unpin",
-    "update": "patching.agent_update",
+    "unpin": "holds.unpin",
+    "update": "agent_updates.agent_update",
 }
 
 

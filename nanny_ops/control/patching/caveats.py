@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
+from nanny_ops.control.patch_records.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.diagnosis import profile
@@ -16,7 +16,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport
 
-UNPROTECTED, LOST = "Patched without a snapshot or backup", "Lost a service"
+UNPROTECTED_LABEL, LOST_SERVICE_LABEL = "Patched without a snapshot or backup", "Lost a service"
 #: Characters of a loss that are kept with an order; its report has the rest.
 MAX_TEXT = 1000
 
@@ -46,7 +46,7 @@ def what_is_lost(report: PatchReport | None, outcome: Outcome) -> str:
     return profile.losses(report.changed_services(lost=True))[:MAX_TEXT]
 
 
-def of(order: StoredOrder) -> PatchSummary:
+def caveats_of(order: StoredOrder) -> PatchSummary:
     """Return the stored result of a patch, which has both caveats."""
     return order.result_as(PatchSummary)
 
@@ -57,12 +57,12 @@ def unprotected_patches(tx: Tx, parent_id: str) -> list[StoredOrder]:
     return list({(order.agent_id, order.target): order for order in patches}.values())
 
 
-def patches_with_loss(tx: Tx, parent_id: str) -> list[StoredOrder]:
+def patches_with_lost_service(tx: Tx, parent_id: str) -> list[StoredOrder]:
     """Return the patches of a rollout that have lost a service."""
-    return caveat_store.of_parents(tx, [parent_id], caveat_store.LOST)[parent_id]
+    return caveat_store.of_parents(tx, [parent_id], caveat_store.LOST_SERVICE_COLUMN)[parent_id]
 
 
-def sentence(caveat: str, patches: Sequence[StoredOrder]) -> str:
+def caveat_sentence(caveat: str, patches: Sequence[StoredOrder]) -> str:
     """Return a sentence that names the targets with a caveat, after a space; empty if there are none."""
     if not patches:
         return ""

@@ -7,7 +7,7 @@ from msgspec import convert, to_builtins
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.explanation import Explanation
 from nanny_ops.protocol.operation import GOOD
 

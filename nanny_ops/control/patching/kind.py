@@ -16,60 +16,53 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import links
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details.interface import (
+    corrected_verdict,
+    next_step_advice,
+    repair_record,
+    verdict_after_bisection,
+    with_reinstalled,
+)
+from nanny_ops.control.failures.interface import (
+    baseline_for_check,
+    can_check_baseline,
+    condition_of_order,
+    remember_search_step,
+)
 from nanny_ops.control.fleet import guest_system, left_alone
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import patch_status_store, snapshot_store
 from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.holds import skips, withholding
+from nanny_ops.control.holds.interface import begin_with_holds, describe_pinned_fixes, with_current_holds
+from nanny_ops.control.observation.interface import observe_failed_check, regression_check_for
 from nanny_ops.control.orders import leases, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, Verb, waiting_for
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import (
-    backup_storage,
-    carried_baseline,
-    cve,
-    explanation,
-    forecast_protection,
-    hold,
-    image,
-    options,
-    package_pattern,
-    patch_record,
-    preview,
-    recovered_spec,
-    repair_wait,
-    safeguards,
-    scheduled_scan,
-    script_support,
-    served_storages,
-    snapshot_retention,
-    status_update,
-    updater,
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import image, options, updater
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.interface import (
+    UpgradePatch,
+    is_release_upgrade,
+    record_repair_wait,
+    repair_wait_of,
 )
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import (
-    downgrade_repair,
-    left_broken,
-    next_steps,
-    patch_story,
-    pinned_fixes,
-    search_step,
-    skips,
-    withholding,
-)
-from nanny_ops.control.patching.observation import period as observation_period
-from nanny_ops.control.patching.observation import progress as observation_progress
-from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.spec import PatchSpec, PatchSummary
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.patching import explanation, patch_record, preview, recovered_spec, safeguards, script_support
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.snapshots import backup_storage, forecast_protection
+from nanny_ops.control.snapshots.interface import with_served_storages, with_snapshot_limits
 from nanny_ops.control.support.validators import is_package
+from nanny_ops.control.update_status import cve, package_pattern, scheduled_scan, status_update
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.patch_scripts.shipped import identifier
@@ -142,20 +135,20 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         script, is_guess = _choose_script(tx, agent, target, request)
         script, node_script = _for_node(tx, agent, target, script)
         spec = replace(_spec_of(request, held), node_script=node_script, guesses_system=is_guess)
-        spec = served_storages.apply(tx, replace(spec, backup_storage=storage), target.guest)
+        spec = with_served_storages(tx, replace(spec, backup_storage=storage), target.guest)
         spec = _for_script(tx, spec, agent, script, key)
         spec = _with_expected_protection(tx, spec, agent, target)
         spec = _with_checks(tx, spec, person, agent, key, now)
         if not spec.is_only_regression_check:
             spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
             spec = updater.with_plan(tx, spec, agent, key, target.vmid, now)
-        if not isinstance(request, patch_upgrade.UpgradePatch):  # the next release has versions of its own
+        if not isinstance(request, UpgradePatch):  # the next release has versions of its own
             spec = withholding.apply(tx, agent.team_id, key, spec, now)
             withholding.refuse_named(request, spec)
-        stored = options.spec_to_stored(snapshot_retention.with_limits(tx, spec, agent, target.vmid))
+        stored = options.spec_to_stored(with_snapshot_limits(tx, spec, agent, target.vmid))
         if capability.is_nannyagent(agent):
             options.require_one_argument(stored)
-        is_upgrade = isinstance(request, patch_upgrade.UpgradePatch)
+        is_upgrade = isinstance(request, UpgradePatch)
         _require_allowed(tx, agent, target, spec, None if is_upgrade else script, now)
         stored |= {"warnings": [safeguards.LACKING]} if is_bare and spec.mode == "apply" else {}
         return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
@@ -208,36 +201,36 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[PatchOperation]:
         """Return patches for lists; pending ones show the packages that they would exclude if they started now."""
         responses = []
-        for order in hold.current(tx, found, now):
-            condition = None if order.result is None else left_broken.condition_of(tx, order)
+        for order in with_current_holds(tx, found, now):
+            condition = None if order.result is None else condition_of_order(tx, order)
             responses.append(replace(to_response(order), condition=condition))
         return responses
 
     def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> PatchOperation:
         """Return a patch with its package list, its report and its record."""
-        record = patch_record.of(tx, order, is_shown=True) if order.finished_at else None
+        record = patch_record.patch_record_of(tx, order, is_shown=True) if order.finished_at else None
         if order.result is None:
             return replace(self.to_responses(tx, [order], now)[0], record=record)
         body = patch_store.report_of(tx, order.id)
         report = None if body is None else _current(tx, order, patch_report.restored(body))
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
-        found = replace(found, condition=left_broken.condition_of(tx, order))
+        found = replace(found, condition=condition_of_order(tx, order))
         verdict = patch_verdict.of(order)
-        advice = [*next_steps.advice(tx, order, verdict), *patch_story.sequel(tx, order, verdict)]
+        advice = [*next_step_advice(tx, order, verdict), *patch_story.sequel(tx, order, verdict)]
         if verdict.is_repaired:  # its bisection may have installed some of the updates again
-            verdict = downgrade_repair.after_bisection(tx, verdict)
-            found = downgrade_repair.with_reinstalled(found, verdict.repair)
-            advice += record_text.labelled(downgrade_repair.record(tx, order, verdict))
+            verdict = verdict_after_bisection(tx, verdict)
+            found = with_reinstalled(found, verdict.repair)
+            advice += record_text.labelled(repair_record(tx, order, verdict))
             found = replace(found, verdict=verdict)
         advice += patch_story.downgrade_step(tx, order, verdict)
-        found = replace(found, is_suspect_outdated=next_steps.corrected(tx, order, verdict) != verdict)
+        found = replace(found, is_suspect_outdated=corrected_verdict(tx, order, verdict) != verdict)
         if patch_record.has_guessed_wrong(order, report):
             advice = [phrases.sentence(patch_record.WRONG_GUESS)]
         found = replace(
             found, explanation=explanation.of(tx, order), rebooted_since=patch_record.was_rebooted(tx, order)
         )
         if report is not None and report.pins:
-            fixes = pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), report.pins)
+            fixes = describe_pinned_fixes(tx, order.team_id, status_update.place(tx, order), report.pins)
             found = replace(found, pinned_fixes=fixes)
         return replace(found, differences=preview.differences(tx, order, found), advice=advice, record=record)
 
@@ -255,7 +248,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
                 "again."
             )
         verified = order_store.find(tx, spec.verifies) if spec.verifies and order.parent_id else None
-        if verified and not carried_baseline.can_check(tx, verified, agent):  # its parent has a simpler check
+        if verified and not can_check_baseline(tx, verified, agent):  # its parent has a simpler check
             raise Conflict(f"The agent on {agent.hostname} cannot compare the guest with its state before the patch.")
         if spec.downgrade and spec.downgrade.packages:
             policies.require_downgrades(tx, agent, order.vmid, now)
@@ -273,22 +266,22 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
         """Store the holds that apply now."""
-        if amends and order.parent_id is None and not patch_upgrade.is_upgrade(order):
+        if amends and order.parent_id is None and not is_release_upgrade(order):
             order = withholding.refresh(tx, order, now)
             if refusal := withholding.refusal(order.request_as(PatchSpec)):
                 return order, refusal
-        return hold.begin(tx, order, now, amends=amends)
+        return begin_with_holds(tx, order, now, amends=amends)
 
     def longest_seconds(self, order: StoredOrder) -> int:
         """Add the download and the rehearsal of an upgrade, which have time limits of their own."""
         seconds = super().longest_seconds(order)
-        if not patch_upgrade.is_upgrade(order):
+        if not is_release_upgrade(order):
             return seconds
         return 2 * seconds + (rehearsal.seconds(seconds) if order.request_as(PatchSpec).rehearse else 0)
 
     def on_renewal(self, tx: Tx, order: StoredOrder, renewal: Renew, now: datetime) -> StoredOrder:
         """Store whether an upgrade waits for a repair. Raises ValidationFailed."""
-        return repair_wait.record(tx, order, renewal.repair_wait, now)
+        return record_repair_wait(tx, order, renewal.repair_wait, now)
 
     def is_paused_with_node(self, order: StoredOrder) -> bool:
         """Leave out the steps of a downgrade or a search: they repair a guest, and have pauses of their own."""
@@ -296,7 +289,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def is_idle(self, order: StoredOrder) -> bool:
         """Return whether it waits for a repair."""
-        return repair_wait.of(order) is not None
+        return repair_wait_of(order) is not None
 
     def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
         """Add the packages that are excluded and pinned now, and the decision on a wait for a repair."""
@@ -307,7 +300,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer, now: datetime) -> AckAnswer:
         """Give a later check the state before its patch."""
-        return replace(answer, before_patch=carried_baseline.for_check(tx, order, now))
+        return replace(answer, before_patch=baseline_for_check(tx, order, now))
 
     def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
         """Emit a last line of output that has no newline, such as a prompt."""
@@ -326,9 +319,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if order.vmid and order.started_at and (rolled_back or spec.start_stopped):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
         if spec.regression_check is not None and order.result is None:
-            observation_progress.after_failed_check(tx, order)
+            observe_failed_check(tx, order)
         if patch_downgrade.is_search_step(order) and order.started_at and order.result is None:
-            search_step.remember(tx, order, None, now)
+            remember_search_step(tx, order, None, now)
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Add the level of its verdict, and mark a patch that ran without its protection or has lost a service."""
@@ -381,7 +374,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         cves=spec.cves,
         release_upgrade=spec.release_upgrade,
         downgrade=spec.downgrade,
-        repair_wait=repair_wait.of(order),
+        repair_wait=repair_wait_of(order),
         batch_id=order.parent_id or "",
         created_at=stamp(order.created_at),
         updated_at=stamp(order.updated_at),
@@ -491,7 +484,7 @@ def _with_checks(tx: Tx, spec: PatchSpec, person: Person, agent: Agent, place: T
     """Return a spec with what a dry run reads beside the pending updates."""
     if spec.mode != "dry-run":
         return spec
-    check = observation_period.check_for(tx, agent, place, now)
+    check = regression_check_for(tx, agent, place, now)
     if check is not None and person.id == UNLISTED:
         return replace(spec, regression_check=replace(check, alone=True))
     is_guest = not target_key.parse(place.key).is_host

@@ -3,14 +3,17 @@
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details.interface import is_superseded, verdict_after_bisection
 from nanny_ops.control.fleet import guest_system
+from nanny_ops.control.holds.interface import describe_pinned_fixes
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import explanation, status_update
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import downgrade_repair, next_steps, patch_story, pinned_fixes
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.patching import explanation
+from nanny_ops.control.update_status import status_update
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol import data_loss, result_record
 from nanny_ops.protocol.logic import patch_description
@@ -24,13 +27,15 @@ from nanny_ops.protocol.verdict import TargetVerdict
 WRONG_GUESS = "the operating system of this VM is now known; start the task again to use the matching script"
 
 
-def of(tx: Tx, order: StoredOrder, verdict: TargetVerdict | None = None, *, is_shown: bool = False) -> ResultRecord:
+def patch_record_of(
+    tx: Tx, order: StoredOrder, verdict: TargetVerdict | None = None, *, is_shown: bool = False
+) -> ResultRecord:
     """Return the record of a patch task.
 
     ``verdict`` is that of its target in a rollout, which also covers the reboot, the remedies and the later
     patches. With ``is_shown`` the reader already sees the task, so no action refers to it.
     """
-    verdict = downgrade_repair.after_bisection(tx, verdict or patch_verdict.of(order))
+    verdict = verdict_after_bisection(tx, verdict or patch_verdict.of(order))
     patch = _with_other_tasks(tx, order, verdict)
     if patch.rebooted_since:
         verdict = verdict.without("reboot_required", "restart_required")
@@ -39,12 +44,12 @@ def of(tx: Tx, order: StoredOrder, verdict: TargetVerdict | None = None, *, is_s
         details = details.replacing(action=WRONG_GUESS)
     if _passed_after_rollback(patch.report, verdict):
         details = details.adding(status="the health check passed after the rollback")
-    if verdict.is_restored and patch.task == "update" and not next_steps.is_superseded(tx, order):
+    if verdict.is_restored and patch.task == "update" and not is_superseded(tx, order):
         details = details.adding(pending=patch_story.undone_fixes(Packages.of(patch.changes).security))
     details = data_loss.with_action(result_record.merged(details, verdict.kept(in_full=is_shown)))
     record = patch_description.record(patch, verdict, details.adding(note=patch_story.sequel(tx, order, verdict)))
     if pins := patch.report.pins:
-        record = record.adding(note=pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), pins))
+        record = record.adding(note=describe_pinned_fixes(tx, order.team_id, status_update.place(tx, order), pins))
     opinion = explanation.of(tx, order)
     return record.adding(note=opinion.lines()) if opinion else record
 

@@ -12,10 +12,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch import Difference, PackageChange, PatchOperation, PatchRequest
@@ -37,7 +37,7 @@ INHERITED_FIELDS = (
 #: Shipped scripts whose package managers upgrade all or nothing.
 FULL_UPGRADE_MANAGERS = frozenset({"pacman"})
 #: Maximum number of packages that an order can name.
-MAX_PACKAGES = 1000
+MAX_PREVIEW_PACKAGES = 1000
 #: Shipped scripts that list a new kernel as an installation, which no upgrade pulls in: it must be named too.
 RPM_MANAGERS = frozenset({"dnf", "yum", "zypper"})
 
@@ -116,9 +116,10 @@ def _names(dry: StoredOrder, changes: Sequence[PackageChange], held: Collection[
     names = [change.name for change in changes]
     if not names:
         raise Conflict(f"{dry.id} shows no package to upgrade, so there is nothing to do as shown.")
-    if len(names) > MAX_PACKAGES:
+    if len(names) > MAX_PREVIEW_PACKAGES:
         raise Conflict(
-            f"{dry.id} shows {len(names)} packages, but as_shown supports at most {MAX_PACKAGES}; omit as_shown."
+            f"{dry.id} shows {len(names)} packages, but as_shown supports at most {MAX_PREVIEW_PACKAGES}; "
+            "omit as_shown."
         )
     free = [name for name in names if not first_match(name, held)]
     if not free:

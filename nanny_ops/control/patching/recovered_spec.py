@@ -2,7 +2,7 @@
 
 from dataclasses import fields, replace
 
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.patch_scripts.distribution import SERVED
 from nanny_ops.protocol.patch import PatchRecord
 

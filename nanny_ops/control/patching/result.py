@@ -12,38 +12,31 @@ import structlog
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.failures import failure_history, recent_updates
+from nanny_ops.control.failures.interface import (
+    baseline_to_keep,
+    hold_downgraded_versions,
+    notice_undone_patches,
+    remember_search_step,
+    reopen_after_check,
+    wake_unverified_downgrades,
+)
+from nanny_ops.control.holds import pinning, withholding
+from nanny_ops.control.observation.interface import observe_result
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import (
-    carried_baseline,
-    caveats,
-    cve,
-    image,
-    kept_back,
-    offered,
-    package,
-    snapshot_update,
-    status_update,
-    updater,
-)
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import (
-    failure_history,
-    pinning,
-    recent_updates,
-    search_step,
-    undone_downgrade,
-    undone_patch,
-    unverified_downgrades,
-    withholding,
-)
-from nanny_ops.control.patching.history import recording
-from nanny_ops.control.patching.observation import progress as observation_progress
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.package_history.interface import record_patch
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import image, updater
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.interface import is_release_upgrade
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.patching import caveats, kept_back
+from nanny_ops.control.snapshots.interface import remember_snapshots
+from nanny_ops.control.update_status import cve, package, status_update
+from nanny_ops.control.update_status.interface import describe_version_limit, remember_offered_versions
+from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.errors import Conflict, NotFound, OperationMismatch
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import RUNNING, SCRIPT, WATCH
@@ -196,7 +189,7 @@ def ingest(
     kept = _kept(order, metadata, receipt) | image.summary(order, metadata.report)
     kept |= updater.summary(order, metadata.report)
     if cause := _cleaned(caveats.why_unprotected(tx, order, metadata, outcome)):
-        kept["unprotected"], reason = cause, f"{reason} {caveats.UNPROTECTED}: {cause}".strip()
+        kept["unprotected"], reason = cause, f"{reason} {caveats.UNPROTECTED_LABEL}: {cause}".strip()
     changes = [_plain(change) for change in metadata.package_list]
     found = status_update.remember_installed(tx, order, metadata, now)
     if outcome in GOOD and (still_open := _left_open(tx, order)):
@@ -208,10 +201,10 @@ def ingest(
         reason = failed if outcome is Outcome.NOTHING_TO_DO else f"{failed} {reason}".strip()
     changes, found = _rated(tx, order, changes, found)
     # The packages of a release that the guest did not get or keep are no updates, and nor are older versions.
-    is_void = (patch_upgrade.is_upgrade(order) or patch_downgrade.is_downgrade(order)) and outcome is not Outcome.OK
+    is_void = (is_release_upgrade(order) or patch_downgrade.is_downgrade(order)) and outcome is not Outcome.OK
     is_void |= order.request_as(PatchSpec).is_only_regression_check
-    found = found if is_void else offered.remember(tx, order, changes, found, now)
-    reason = f"{reason} {offered.describe_limit(order, found)}".strip()
+    found = found if is_void else remember_offered_versions(tx, order, changes, found, now)
+    reason = f"{reason} {describe_version_limit(order, found)}".strip()
     body = None if found is None else _clean_report(found, order)
     end: dict[str, Any] = {"result": kept, "outcome": outcome.value, "reason": reason}
     end["verdict"] = patch_verdict.judge_order(replace(order, status=to, **end), body)
@@ -220,9 +213,9 @@ def ingest(
     patch_store.add_changes(tx, ended, changes)
     report = None
     if body is not None:
-        patch_store.add_report(tx, ended, body, carried_baseline.to_keep(tx, ended, metadata.baseline))
+        patch_store.add_report(tx, ended, body, baseline_to_keep(tx, ended, metadata.baseline))
         report = restored(body)
-    recording.after_patch(tx, ended, changes, report)
+    record_patch(tx, ended, changes, report)
     if not ended.request_as(PatchSpec).clone_only:  # a try says nothing about its guest
         _remember(tx, ended, metadata, changes if listed else None, report, now, is_void=is_void)
     return Ingested(ended, "Patch results uploaded successfully", counts=True, new=True)
@@ -243,8 +236,8 @@ def _remember(
         return
     if ended.request_as(PatchSpec).is_only_regression_check:  # no script has looked for updates
         recent_updates.remember_restarts(tx, ended)
-        observation_progress.after_result(tx, ended, report, now)
-        unverified_downgrades.wake(tx, ended.team_id, status_update.place(tx, ended), now)
+        observe_result(tx, ended, report, now)
+        wake_unverified_downgrades(tx, ended.team_id, status_update.place(tx, ended), now)
         return
     if patch_downgrade.is_search_step(ended):
         _remember_step(tx, ended, changes, report, now)
@@ -254,8 +247,8 @@ def _remember(
         return
     if not is_void:
         package.remember(tx, ended, changes, now, report, status_update.inventory_of(tx, ended, report))
-    undone_patch.after_downgrade(tx, ended, report, now)
-    snapshot_update.remember(tx, ended, metadata.report, now)
+    hold_downgraded_versions(tx, ended, report, now)
+    remember_snapshots(tx, ended, metadata.report, now)
     has_looked = (ended.status == Status.COMPLETED or ended.outcome == Outcome.PARTIAL) and not is_void
     is_complete = has_looked and changes is not None and package.covers_all_packages(ended)
     place = status_update.place(tx, ended)
@@ -263,15 +256,15 @@ def _remember(
     status_update.remember(tx, ended, report, now, is_complete=is_complete, held=held)
     # Not on a node, which keeps a faulty kernel installed and pins the earlier one.
     if ended.vmid and is_complete and ended.spec.mode == "dry-run" and report and report.installed is not None:
-        undone_downgrade.after_check(tx, place, ended.started_at or ended.created_at)
+        reopen_after_check(tx, place, ended.started_at or ended.created_at)
     recent_updates.remember_restarts(tx, ended)
     recent_updates.remember(tx, ended, report, now)
     if ended.spec.mode == "apply":
         failure_history.record(tx, ended, patch_verdict.of(ended))
     pinning.remember(tx, place, ended.request_as(PatchSpec), report)
-    undone_patch.after_result(tx, ended, now)
-    observation_progress.after_result(tx, ended, report, now)
-    unverified_downgrades.wake(tx, ended.team_id, place, now)
+    notice_undone_patches(tx, ended, now)
+    observe_result(tx, ended, report, now)
+    wake_unverified_downgrades(tx, ended.team_id, place, now)
 
 
 def _remember_step(
@@ -279,10 +272,10 @@ def _remember_step(
 ) -> None:
     """Store the versions and pins after a step of a search, which adds nothing to failures or observation periods."""
     package.remember(tx, step, changes, now, report, status_update.inventory_of(tx, step, report))
-    snapshot_update.remember(tx, step, report, now)
+    remember_snapshots(tx, step, report, now)
     status_update.remember(tx, step, report, now, is_complete=False)
     recent_updates.remember_restarts(tx, step)
-    search_step.remember(tx, step, report, now)
+    remember_search_step(tx, step, report, now)
     pinning.remember(tx, status_update.place(tx, step), step.request_as(PatchSpec), report)
 
 
@@ -291,8 +284,8 @@ def _remember_undo(tx: Tx, task: StoredOrder, report: PatchReport | None, now: d
     package.remember(tx, task, None, now, report, status_update.inventory_of(tx, task, report))
     is_repaired = report is not None and report.end == StepEnd.DOWNGRADED
     if is_repaired:
-        undone_patch.after_downgrade(tx, task, report, now)
-    snapshot_update.remember(tx, task, report, now)
+        hold_downgraded_versions(tx, task, report, now)
+    remember_snapshots(tx, task, report, now)
     status_update.remember(tx, task, report, now, is_complete=False)
     recent_updates.remember_restarts(tx, task)
     recent_updates.remember(tx, task, report, now)

@@ -9,8 +9,8 @@ from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, strict
+from nanny_ops.control.patch_records.interface import decide_repair_wait
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.release_upgrades import table, upgrade
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.patch import PatchOperation
@@ -110,7 +110,7 @@ async def continue_release_upgrade(operation_id: str, person: AsPerson, control:
     Its installation is finished, and the guest is rebooted and checked. After another failure it waits again.
     """
     order = await control.database.write(
-        lambda tx: repair_wait.decide(tx, person, operation_id, "continue", control.clock())
+        lambda tx: decide_repair_wait(tx, person, operation_id, "continue", control.clock())
     )
     return patch_kind.to_response(order)
 
@@ -119,6 +119,6 @@ async def continue_release_upgrade(operation_id: str, person: AsPerson, control:
 async def roll_back_release_upgrade(operation_id: str, person: AsPerson, control: Control) -> PatchOperation:
     """Roll back an upgrade that waits for a repair; needs the role operator."""
     order = await control.database.write(
-        lambda tx: repair_wait.decide(tx, person, operation_id, "rollback", control.clock())
+        lambda tx: decide_repair_wait(tx, person, operation_id, "rollback", control.clock())
     )
     return patch_kind.to_response(order)

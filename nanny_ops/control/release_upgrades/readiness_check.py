@@ -14,7 +14,8 @@ from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import repair_wait, status_update
+from nanny_ops.control.patch_records.interface import refuse_if_upgrade_waits
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.readiness import TIMEOUT, ReadinessReport, ReadinessRequest, ReadinessResult
 
@@ -40,7 +41,7 @@ class ReadinessKind(OrderKind[ReadinessRequest, ReadinessResult, Order]):
         """Check the agent and its policy. Raises Conflict, NotFound, ValidationFailed."""
         del person
         target = order_target.find(tx, agent, request.vmid)
-        repair_wait.refuse_if_waiting(tx, agent.team_id, agent.id, target.name)  # it would queue for hours
+        refuse_if_upgrade_waits(tx, agent.team_id, agent.id, target.name)  # it would queue for hours
         self._require_allowed(tx, agent, target.vmid, now)
         return Draft(target=target.name, vmid=target.vmid, spec={"timeout_seconds": TIMEOUT})
 

@@ -13,7 +13,7 @@ from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import repair_wait
+from nanny_ops.control.patch_records.interface import waiting_upgrades
 from nanny_ops.control.release_upgrades import upgrade
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.logic import next_release
@@ -83,7 +83,7 @@ def _of_team(tx: Tx, team_id: str, now: datetime) -> Iterator[tuple[Candidate, R
     own = own_machine.places(tx, team_id, candidates)
     checks = {(order.agent_id, order.target): order.id for order in order_store.open_of_kind(tx, team_id, "readiness")}
     forbidden = {agent.id: upgrade.refusal_by_policy(tx, agent) for agent in hosts}
-    waits = {(order.agent_id, order.target): wait for order, wait in repair_wait.waiting(tx, team_id)}
+    waits = {(order.agent_id, order.target): wait for order, wait in waiting_upgrades(tx, team_id)}
     for item in candidates:
         agent_id = item.agent.id if item.agent else ""
         assessed = status[item.guest.id if item.guest else agent_id]

@@ -16,8 +16,7 @@ from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching import repair_wait
+from nanny_ops.control.patch_records.interface import UpgradePatch, is_release_upgrade, refuse_if_upgrade_waits
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.policy import how_to_allow_order
 from nanny_ops.protocol.logic import next_release
@@ -77,7 +76,7 @@ def place(tx: Tx, person: Person, request: ReleaseUpgradeRequest, key: str, now:
     terms = {field.name: getattr(request, field.name) for field in fields(request) if field.name not in own}
     terms["expires_at"] = request.expires_at or stamp(now + LIFETIME)
     protect: Protect = "prefer-snapshot" if NO_SNAPSHOT in request.overrides else "require-snapshot"
-    patch = patch_upgrade.UpgradePatch(mode="apply", protect=protect, **terms)
+    patch = UpgradePatch(mode="apply", protect=protect, **terms)
     order = order_service.draft(tx, person, "patch", agent, patch, now)
     overrides = sorted(set(request.overrides))
     upgrade = ReleaseUpgrade(to=NEW, overrides=overrides, wait_for_repair_seconds=request.wait_for_repair_seconds)
@@ -115,9 +114,9 @@ def _require_possible(tx: Tx, agent: Agent, target: order_target.Target, now: da
         raise Conflict(reason)
     policies.require_allowed(tx, agent, OPERATION, target.vmid, now, mode="apply")
     tx.lock(f"release upgrade {scope} {target.name}")
-    repair_wait.refuse_if_waiting(tx, agent.team_id, agent.id, target.name)
+    refuse_if_upgrade_waits(tx, agent.team_id, agent.id, target.name)
     for other in order_store.open_of_kind(tx, agent.team_id, "patch"):
-        if (other.agent_id, other.target) == (agent.id, target.name) and patch_upgrade.is_upgrade(other):
+        if (other.agent_id, other.target) == (agent.id, target.name) and is_release_upgrade(other):
             raise Conflict(f"The upgrade {other.id} of this guest is {other.status}.", order_id=other.id)
 
 

@@ -3,10 +3,10 @@
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports.ends.entry import Entry
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.target_item import verdict_of
+from nanny_ops.control.update_status.store.offered_store import Version
 from nanny_ops.protocol import held_text
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.report import guests_and_hosts

@@ -4,21 +4,20 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details.story import TargetStory
+from nanny_ops.control.failures import condition, held_versions
+from nanny_ops.control.failures.failure_history import FailureHistory
+from nanny_ops.control.failures.interface import undone_patch_ids
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
+from nanny_ops.control.holds import pinning, skips
+from nanny_ops.control.holds.interface import Suspects, held_suspects_of_teams
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import cve, status_update
-from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, pinning, skips, story
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.story import TargetStory
-from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import failure_history_store
-from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -26,6 +25,9 @@ from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_plan_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status import cve, status_update
+from nanny_ops.control.update_status.package_pattern import first_match
+from nanny_ops.control.update_status.store.offered_store import Version
 from nanny_ops.protocol import held_text, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.condition import Story
@@ -148,7 +150,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
 
 def _undone_since(tx: Tx, subject: Subject) -> list[ReportItem]:
     """Return a line for each target on which an admin has undone the patch of a run."""
-    undone = failure_history_store.undone_patches(tx, [subject.team_id])
+    undone = undone_patch_ids(tx, [subject.team_id])
     return [
         ReportItem(name=f"An admin has since undone this patch on {one.name}", path=f"/console/orders/{key}")
         for one in (rollout_store.targets_among(tx, subject.parent_id, subject.only) if undone else ())
@@ -284,7 +286,7 @@ def _record_of(item: ReportItem) -> ResultRecord:
 def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedPackage]:
     """Return the applications and images that a target leaves after its own failures, or an admin's rollback."""
     versions = [version for version in dict.fromkeys(own.held) if not is_for_package_manager(version[0])]
-    listed = held_suspects.of_teams(tx, [target.team_id]) if versions else []
+    listed = held_suspects_of_teams(tx, [target.team_id]) if versions else []
     offered = {(one.package, one.version) for one in listed if target.place in one.targets}
     return [PlannedPackage(name=one[0], old_version="", version=one[1]) for one in versions if one in offered]
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching.failure import story
-from nanny_ops.control.patching.store import observation_store
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.observation.interface import unwatched_parts
 from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -16,7 +16,7 @@ NAMED = 5
 
 def marked(tx: Tx, team_id: str, targets: Sequence[ReportTarget]) -> list[ReportTarget]:
     """Return the targets, with the fact ``observed`` on those whose observation period has begun with this work."""
-    begun = observation_store.unwatched(tx, team_id)
+    begun = unwatched_parts(tx, team_id)
     found = []
     for target in targets:
         search = target.verdict.search if target.verdict else None

@@ -4,12 +4,13 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching import explanation, status_update
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.spec import UpgradeSpec
-from nanny_ops.control.patching.store import release_upgrade_store
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.interface import ended_upgrades
+from nanny_ops.control.patch_records.spec import UpgradeSpec
+from nanny_ops.control.patching import explanation
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.subject import Subject
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.report import ReportItem
 
@@ -24,7 +25,7 @@ def items(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
         return
     earlier = report_store.earlier_runs(tx, subject.run, 1)
     since = earlier[0].start_at if earlier else subject.started_at - FIRST
-    for order in release_upgrade_store.ended(tx, subject.team_id, since, subject.started_at):
+    for order in ended_upgrades(tx, subject.team_id, since, subject.started_at):
         verdict = patch_verdict.of(order)
         if verdict.changed is False and not verdict.reason(Outcome.ROLLED_BACK):
             continue

@@ -6,12 +6,18 @@ from datetime import datetime, tzinfo
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import searches
 from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.holds.interface import (
+    ChosenHolds,
+    PinnedFixes,
+    dangerous_pins_of_teams,
+    pinned_fixes_fact,
+    pinned_fixes_of_team,
+)
 from nanny_ops.control.maintenance import guest_start, own_snapshots
 from nanny_ops.control.maintenance import store as maintenance_store
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import dangerous_pins, pinned_fixes, searches
 from nanny_ops.control.reports import (
     applications,
     closed_cves,
@@ -416,15 +422,15 @@ def _outside(targets: Sequence[ReportTarget], status: Status, holds: ChosenHolds
 
 def _pinned(tx: Tx, team_id: str) -> list[ReportItem]:
     """Return an item for each target with dangerous pins, and for each set of pinned security updates."""
-    groups: dict[str, list[pinned_fixes.PinnedFixes]] = {}
-    for one in pinned_fixes.of_team(tx, team_id):
+    groups: dict[str, list[PinnedFixes]] = {}
+    for one in pinned_fixes_of_team(tx, team_id):
         groups.setdefault(held_text.describe(one.versions), []).append(one)
     items = [
         ReportItem(name=one.title, tone="warn", lines=[one.advice], path=held_back.HOLDS)
-        for one in dangerous_pins.of_teams(tx, [team_id])
+        for one in dangerous_pins_of_teams(tx, [team_id])
     ]
     for updates, group in groups.items():
-        name = pinned_fixes.fact(first_of([one.target.name for one in group], NAMED), updates)
+        name = pinned_fixes_fact(first_of([one.target.name for one in group], NAMED), updates)
         remedy = group[0].remedy
         items.append(
             ReportItem(name=name, tone="warn", lines=[str(remedy)], actions=remedy.actions, path=held_back.HOLDS)

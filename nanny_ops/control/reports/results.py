@@ -11,14 +11,14 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance import verdict as maintenance_verdict
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.package import GONE
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.store import Change, Child
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import recheck
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.update_status.package import GONE
 from nanny_ops.protocol.action import OfferedAction
 from nanny_ops.protocol.logic import patch_facts, target_key
 from nanny_ops.protocol.logic.judge import Facts, judge

@@ -17,7 +17,7 @@ from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests.store import guest_orders
-from nanny_ops.control.patching.store import caveat_store
+from nanny_ops.control.patching.interface import LOST_SERVICE_COLUMN, UNPROTECTED_COLUMN
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import OPEN
@@ -116,8 +116,8 @@ def _orders(tx: Tx, *conditions: ColumnElement[bool]) -> list[Child]:
         _MODE,
         agents.c.hostname,
         _GUEST.scalar_subquery(),
-        caveat_store.CAUSE,
-        caveat_store.LOST,
+        UNPROTECTED_COLUMN,
+        LOST_SERVICE_COLUMN,
         operations.c.agent_id,
         _SCOPE,
         operations.c.request["dry_run_probes"].as_boolean(),

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from nanny_ops.control.patching.chosen_holds import Held
+from nanny_ops.control.holds.interface import HeldNames
 from nanny_ops.control.reports import patched
 from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.ends.entry import PENDING, Entry
@@ -136,7 +136,7 @@ def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
         yield ReportItem(name=f"Pinned or held in the package manager: {names}")
 
 
-def _held_names(held: Sequence[Held], *, are_pinned: bool) -> str:
+def _held_names(held: Sequence[HeldNames], *, are_pinned: bool) -> str:
     security = {name for one in held for name in one.security if (name in one.pinned) == are_pinned}
     others = {name for one in held for name in one.others if (name in one.pinned) == are_pinned}
     fixes = f" ({counted(len(security), 'security update')})" if security else ""

@@ -8,7 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import order_service, parent
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import retry, transition

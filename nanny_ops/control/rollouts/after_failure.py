@@ -2,22 +2,24 @@
 
 from dataclasses import replace
 
+from nanny_ops.control.failures import condition, repair_check
+from nanny_ops.control.failures.interface import may_be_undone
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
+from nanny_ops.control.holds.interface import Suspects
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, script_support
-from nanny_ops.control.patching.failure import condition, repair_check, undone_patch
-from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patch_records import image
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patching import script_support
 from nanny_ops.control.rollouts import backup_check
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.update_status.package_pattern import first_match
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import VersionLimit
@@ -72,7 +74,7 @@ def _may_be_outdated(run: Run, target: Target, child: StoredOrder) -> bool:
     if child.request_as(PatchSpec).held_back or suspects.of(target.place).held:  # a newer version may have appeared
         return True
     status = patch_status_store.find(run.tx, *target.place)
-    if child.vmid is not None and undone_patch.may_be_undone(status):
+    if child.vmid is not None and may_be_undone(status):
         return True
     return ((status and status.looked_at) or EPOCH) < suspects.since
 

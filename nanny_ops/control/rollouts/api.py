@@ -17,7 +17,8 @@ from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import KEY_LENGTH
-from nanny_ops.control.patching import options, safeguards
+from nanny_ops.control.patch_records import options
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.rollouts import action as rollout_action

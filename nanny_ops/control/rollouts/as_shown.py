@@ -6,8 +6,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.preview import INHERITED_FIELDS
-from nanny_ops.control.patching.spec import PatchSummary
+from nanny_ops.control.patch_records.spec import PatchSummary
+from nanny_ops.control.patching.interface import INHERITED_FIELDS
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Status

@@ -4,11 +4,12 @@ Unlike a snapshot, a backup is not removed when the patch has changed nothing. O
 the control plane do this: who names a storage may want the backup for its own sake.
 """
 
+from nanny_ops.control.failures import condition, failure_history
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.holds import pinning
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, updater
-from nanny_ops.control.patching.failure import condition, failure_history, pinning
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records import image, updater
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.patch_order import ANY_STORAGE

@@ -5,13 +5,13 @@ from datetime import timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import automatic
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import snapshot_update
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.snapshots.interface import let_snapshot_expire
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -38,7 +38,7 @@ def record(tx: Tx, terms: RolloutTerms, target: Target, verdict: TargetVerdict) 
         failure_history.record(tx, patch, own, later_checks, is_present=done is not None or is_repaired)
     # A check on another node, or a repair, has ended the doubt for which its snapshot was kept.
     if verdict.level in PASSED and (orders.undo or patch_verdict.of(patch).level not in PASSED):
-        snapshot_update.let_expire(tx, patch)
+        let_snapshot_expire(tx, patch)
     if terms.continues and patch.vmid is not None and verdict.level not in DOWN:
         _expire_earlier(tx, terms, target, patch, has_passed=verdict.level in PASSED)
 

@@ -3,13 +3,14 @@
 from dataclasses import replace
 from typing import assert_never
 
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.interface import name_boot_suspects, note_applied_changes
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import kernel
-from nanny_ops.control.patching.failure import boot_failure, failure_history
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.reboots import kernel
 from nanny_ops.control.rollouts import (
     backup_check,
     lock,
@@ -38,7 +39,7 @@ from nanny_ops.protocol.text.plural import counted
 def apply(run: Run, target: Target, order: StoredOrder) -> None:
     """Take a target on from an order that has ended."""
     if order.kind == "reboot":
-        boot_failure.note_applied_changes(run.tx, target.orders.patch, order)
+        note_applied_changes(run.tx, target.orders.patch, order)
     ended = target_end.of(run, target, order)
     target.node = order.spec.node or target.node  # a waiting order follows its guest
     if not _has_only_prepared(run, target, order, ended):
@@ -267,7 +268,7 @@ def _repair(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None
         _fail(run, target, order, ended)  # its job has tried all remedies
         return
     if target.step == "reboot" and (patch := order_store.find(run.tx, target.orders.patch)):
-        boot_failure.name_suspects(run.tx, patch)
+        name_boot_suspects(run.tx, patch)
     if patch_downgrade.is_undo(order):
         broken = replace(target, orders=replace(target.orders, undo=order.id))
     else:

@@ -7,23 +7,28 @@ from typing import Literal
 
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition, held_versions
+from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.fleet import left_alone, own_machine
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.forecasts import estimate
+from nanny_ops.control.forecasts.forecast import Forecast, Outlook, Work
 from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
+from nanny_ops.control.holds import skips, withholding
 from nanny_ops.control.orders import capacity as order_capacity
-from nanny_ops.control.patching import backup_storage, cve, estimate, image, served_storages, updater
-from nanny_ops.control.patching.failure import condition, held_versions, skips, withholding
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
-from nanny_ops.control.patching.package_pattern import bare_name, first_match
-from nanny_ops.control.patching.store import offered_store
+from nanny_ops.control.patch_records import image, updater
 from nanny_ops.control.rollouts import databases, image_limit, updater_limit
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.snapshots import backup_storage
+from nanny_ops.control.snapshots.interface import describe_served_storages
+from nanny_ops.control.update_status import cve
+from nanny_ops.control.update_status.package_pattern import bare_name, first_match
+from nanny_ops.control.update_status.store import offered_store
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch_order import PatchOptions
@@ -155,7 +160,7 @@ class Planner:
 
     def _as_storage_server(self, machine: Candidate) -> list[str]:
         served, reboots = self.fleet.served_by(machine), self._terms.reboot != "never"
-        return list(served_storages.describe(served, self._terms.policy, machine.agent, reboots=reboots))
+        return list(describe_served_storages(served, self._terms.policy, machine.agent, reboots=reboots))
 
     def _storages(self, machine: Candidate, outlook: Outlook) -> list[str]:
         policy = self._terms.policy

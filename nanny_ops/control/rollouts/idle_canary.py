@@ -4,13 +4,13 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.spec import PatchSummary
+from nanny_ops.control.patch_records.spec import PatchSummary
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import retry, transition
 from nanny_ops.control.rollouts import tested as rollout_tested

@@ -11,12 +11,12 @@ import msgspec
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.request_key import RequestKey
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.parent import ParentKind
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.pause import switch
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import step, timing

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store

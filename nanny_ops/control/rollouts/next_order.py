@@ -3,13 +3,13 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from nanny_ops.control.failures import condition
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.forecasts import estimate
+from nanny_ops.control.observation.interface import regression_check_for
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import estimate
-from nanny_ops.control.patching.failure import condition
-from nanny_ops.control.patching.observation import period as observation_period
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.rollouts import (
     after_failure,
     backup_check,
@@ -138,9 +138,7 @@ def _health_check(run: Run, target: Target, machine: Candidate) -> StoredOrder:
     if target.orders.reboot:  # it ran before its patch, so the check must not start it and call it healthy
         spec = replace(spec, start_stopped=False)
     if run.ring.baked:  # later rings then leave the likely suspect of whatever has failed during the bake time
-        spec = replace(
-            spec, regression_check=observation_period.check_for(run.tx, machine.agent, target.place, run.now)
-        )
+        spec = replace(spec, regression_check=regression_check_for(run.tx, machine.agent, target.place, run.now))
     if verification.can_compare(run, target, machine):
         return child.with_request(replace(spec, verifies=verification.baseline_patch(run, target)))
     return child.with_request(replace(spec, probes=[*spec.probes, *verification.unit_probes(run, target)]))

@@ -10,15 +10,17 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.holds.withholding import ContinuingPatch
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import cve, image, preview
-from nanny_ops.control.patching.failure.withholding import ContinuingPatch
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.rollback import AutomaticRollback
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records import image
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patching.interface import FULL_UPGRADE_MANAGERS, MAX_PREVIEW_PACKAGES, RPM_MANAGERS
 from nanny_ops.control.rollouts import as_shown
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.snapshots.rollback import AutomaticRollback
+from nanny_ops.control.update_status import cve
+from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest
@@ -94,10 +96,10 @@ def restrict(tx: Tx, child: StoredOrder, packages: list[dict[str, Any]] | None) 
         return child
     excluded = set(child.request_as(PatchSpec).excluded)
     script = scripts.named(tx, child.script_id or "", [child.team_id]).name
-    chosen = [item["name"] for item in packages if item["old_version"] or script in preview.RPM_MANAGERS]
+    chosen = [item["name"] for item in packages if item["old_version"] or script in RPM_MANAGERS]
     names = [name for name in chosen if not first_match(name, excluded)]
     if not names:  # an empty list would mean all; a dry run still reports whether a reboot is required
         return replace(child, request=image.without_packages(child.request))
-    if len(names) > preview.MAX_PACKAGES or script in preview.FULL_UPGRADE_MANAGERS:
+    if len(names) > MAX_PREVIEW_PACKAGES or script in FULL_UPGRADE_MANAGERS:
         return child
     return child.with_request(replace(child.request_as(PatchSpec), only=names))

@@ -16,8 +16,9 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import cve, options, safeguards
+from nanny_ops.control.patch_records import options
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.rollouts import (
     as_shown,
     canary,
@@ -35,6 +36,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgres
 from nanny_ops.control.rollouts.timing import Workload
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.support.digest import digest_of
+from nanny_ops.control.update_status import cve
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed

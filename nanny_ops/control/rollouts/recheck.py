@@ -18,9 +18,8 @@ from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import limits, retry, target_end, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -29,6 +28,7 @@ from nanny_ops.control.rollouts.repair import choice
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.update_status import status_update
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import StepEnd

@@ -5,8 +5,8 @@ from dataclasses import replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.downgrade import LEFT, RecentUpdate
 from nanny_ops.protocol.logic.judge import Facts

@@ -8,8 +8,8 @@ from datetime import timedelta
 from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target

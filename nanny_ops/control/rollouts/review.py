@@ -17,19 +17,19 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.forecasts.forecast import Forecast, Work, warning_lines
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.patching import safeguards
-from nanny_ops.control.patching.forecast import Forecast, Work, warning_lines
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store, review_store
-from nanny_ops.control.patching.store.review_store import SharedChange
 from nanny_ops.control.rollouts import as_shown
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status.interface import SharedChange, shared_changes, skipped_packages
+from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch_order import Protect
@@ -115,7 +115,7 @@ def of_dry_run(tx: Tx, dry_run: Rollout, orders: Mapping[TargetId, StoredOrder],
     work: safeguards.Work = "guests" if any(order.vmid for order in orders.values()) else "nodes"
     usual, chosen = safeguards.defaults(installs=True, work=work).policy.protect, dry_run.request.policy.protect
     due = {place: order for place, order in orders.items() if as_shown.has_updates(order)}
-    changes = review_store.changes(tx, [order.id for order in due.values()]) if dry_run.state in FINAL_STATES else []
+    changes = shared_changes(tx, [order.id for order in due.values()]) if dry_run.state in FINAL_STATES else []
     review = Review(protect=usual if chosen == "none" else chosen, changes=changes)
     if not changes:
         return review
@@ -181,7 +181,7 @@ def count_skipped(tx: Tx, orders: Sequence[StoredOrder]) -> list[tuple[tuple[str
     A patch with ``as_shown`` handles only the packages that were shown, so those that its dry run skipped count too.
     """
     pairs = [(order.request_as(PatchSpec).as_shown, order.id) for order in orders if order.result is not None]
-    reports = review_store.skipped_packages(tx, {key for pair in pairs for key in pair})
+    reports = skipped_packages(tx, {key for pair in pairs for key in pair})
     counts: Counter[tuple[str, str, str]] = Counter()
     for pair in pairs:
         by_name = {package["name"]: package for key in pair for package in reports.get(key, ())}

@@ -7,11 +7,17 @@ from datetime import datetime, timedelta
 from typing import Any, Self
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures.interface import broken_targets
+from nanny_ops.control.holds.interface import Suspects
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import caveats
-from nanny_ops.control.patching.failure import left_broken
-from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.interface import (
+    LOST_SERVICE_LABEL,
+    UNPROTECTED_LABEL,
+    caveat_sentence,
+    patches_with_lost_service,
+    unprotected_patches,
+)
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -52,7 +58,7 @@ def to_repair(tx: Tx, order: StoredOrder) -> list[str]:
 
 
 def _broken_targets(tx: Tx, order: StoredOrder) -> list[rollout_store.Target]:
-    places = left_broken.places(tx, order.team_id, order.finished_at)
+    places = broken_targets(tx, order.team_id, order.finished_at)
     targets = rollout_store.targets_among(tx, order.id, {key for _, key in places}) if places else []
     return [target for target in targets if target.place in places]
 
@@ -126,11 +132,11 @@ class Run:
 
     def unprotected(self) -> list[StoredOrder]:
         """Return its patches that ran without the protection that it asks for."""
-        return [] if self.request.policy.protect == "none" else caveats.unprotected_patches(self.tx, self.order.id)
+        return [] if self.request.policy.protect == "none" else unprotected_patches(self.tx, self.order.id)
 
     def remarks(self) -> str:
         """Return a sentence that names its unprotected targets, after a space; empty if it has none."""
-        return caveats.sentence(caveats.UNPROTECTED, self.unprotected())
+        return caveat_sentence(UNPROTECTED_LABEL, self.unprotected())
 
     def save(self) -> None:
         """Write the progress."""
@@ -162,8 +168,8 @@ class Run:
         self.progress.state, self.progress.bake_until, self.progress.approval_expires_at = state, None, None
         self.progress.reason_code = None
         tested_store.drop(self.tx, self.order.id)
-        bare, lost = self.unprotected(), caveats.patches_with_loss(self.tx, self.order.id)
-        reason += caveats.sentence(caveats.UNPROTECTED, bare) + caveats.sentence(caveats.LOST, lost)
+        bare, lost = self.unprotected(), patches_with_lost_service(self.tx, self.order.id)
+        reason += caveat_sentence(UNPROTECTED_LABEL, bare) + caveat_sentence(LOST_SERVICE_LABEL, lost)
         broken, named = _broken_targets(self.tx, self.order), {patch.id for patch in lost}
         if names := [one.name for one in broken if one.state == "succeeded" and one.orders.patch not in named]:
             reason += f" In need of repair: {join_names(names)}."

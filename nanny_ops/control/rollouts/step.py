@@ -14,7 +14,7 @@ from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.pause import switch
 from nanny_ops.control.pause.store import StoredPause

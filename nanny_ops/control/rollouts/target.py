@@ -16,8 +16,8 @@ from nanny_ops.control.gate.rules import Answer, Obstacle
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import kernel
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.reboots import kernel
 from nanny_ops.control.rollouts import (
     follow_up,
     guest_window,

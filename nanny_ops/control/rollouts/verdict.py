@@ -5,10 +5,9 @@ from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import search_summary
-from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.rollouts import failure_recording, repair_result
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.rollouts import failure_recording, repair_result, search_summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic.judge import Facts, judge

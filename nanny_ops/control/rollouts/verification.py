@@ -7,13 +7,13 @@ of ``repair`` follow: the downgrade, the rollback, and the health check after th
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from nanny_ops.control.failures.interface import can_check_baseline
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import carried_baseline
-from nanny_ops.control.patching.options import UNIT
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.options import UNIT
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
@@ -38,7 +38,7 @@ def can_compare(run: Run, target: Target, machine: Candidate) -> bool:
     patch = order_store.find(run.tx, baseline_patch(run, target))
     if machine.agent is None or patch is None:
         return False
-    return carried_baseline.can_check(run.tx, patch, machine.agent)
+    return can_check_baseline(run.tx, patch, machine.agent)
 
 
 def baseline_patch(run: Run, target: Target) -> str:

@@ -7,10 +7,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.rollouts import tested as rollout_tested
 from nanny_ops.control.rollouts.forecast import Entry
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status.package_pattern import bare_name
 from nanny_ops.protocol.rollout import PlannedTarget, RolloutTerms
 
 #: What follows by each rule.

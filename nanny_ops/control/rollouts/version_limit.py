@@ -6,19 +6,16 @@ from datetime import timedelta
 from itertools import islice
 
 from nanny_ops.control.applications.status import Guest
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import cve, script_support
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.package_pattern import bare_name
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import offered_store, package_store
-from nanny_ops.control.patching.store.package_store import Package
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patching import script_support
 from nanny_ops.control.rollouts import after_failure, image_limit, repair_result, updater_limit
 from nanny_ops.control.rollouts import tested as rollout_tested
 from nanny_ops.control.rollouts.state import Run
@@ -27,6 +24,10 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.tested_store import Proof
 from nanny_ops.control.rollouts.tested import Offer, Tested
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.update_status import cve
+from nanny_ops.control.update_status.package_pattern import bare_name
+from nanny_ops.control.update_status.store import offered_store, package_store
+from nanny_ops.control.update_status.store.package_store import Package
 from nanny_ops.protocol.downgrade import LEFT
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.logic import step_end

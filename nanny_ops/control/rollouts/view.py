@@ -6,11 +6,11 @@ from datetime import datetime
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.control.patching import caveats
-from nanny_ops.control.patching.failure import condition
+from nanny_ops.control.patching.interface import caveats_of, patches_with_lost_service, unprotected_patches
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -86,8 +86,8 @@ def targets(
     """
     order = order_service.get(tx, person, rollout_id, "rollout")
     found, total = rollout_store.target_page(tx, order.id, limit, offset, state, ring)
-    causes = {child.id: caveats.of(child).unprotected for child in _unprotected(tx, order)}
-    losses = {child.id: caveats.of(child).lost for child in caveats.patches_with_loss(tx, order.id)}
+    causes = {child.id: caveats_of(child).unprotected for child in _unprotected(tx, order)}
+    losses = {child.id: caveats_of(child).lost for child in patches_with_lost_service(tx, order.id)}
     conditions = condition.of_team(tx, order.team_id)
     same = ("ring", "name", "node", "state", "step", "outcome", "reason")
     return [
@@ -148,14 +148,14 @@ def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
         started_at=stamp_optional(order.started_at),
         finished_at=stamp_optional(order.finished_at),
         unprotected=len(_unprotected(tx, order)),
-        lost=len(caveats.patches_with_loss(tx, order.id)),
+        lost=len(patches_with_lost_service(tx, order.id)),
         to_repair=to_repair(tx, order),
         verdict_counts=rollout_store.verdict_counts(tx, order.id),
     )
 
 
 def _unprotected(tx: Tx, order: StoredOrder) -> list[StoredOrder]:
-    return [] if request_of(order).policy.protect == "none" else caveats.unprotected_patches(tx, order.id)
+    return [] if request_of(order).policy.protect == "none" else unprotected_patches(tx, order.id)
 
 
 def _ring_state(progress: Progress, number: int) -> RingState:

@@ -8,7 +8,7 @@ from itertools import islice
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.patching.forecast import Forecast, Work
+from nanny_ops.control.forecasts.forecast import Forecast, Work
 from nanny_ops.control.schedules.conflict import Targets, may_fit_once_started
 from nanny_ops.control.windows import occurrence
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest

@@ -11,19 +11,33 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import held_versions
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import hold_admin, hold_pins, unpin
-from nanny_ops.control.patching.failure import held_suspects, held_versions, hold_proposal, skips, unheld_pins
-from nanny_ops.control.patching.failure import release as suspect_release
-from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
-from nanny_ops.control.patching.package_pattern import first_match, matches_of, matching
-from nanny_ops.control.patching.store import hold_store, package_store
-from nanny_ops.control.patching.store.hold_store import HeldPackage
-from nanny_ops.control.patching.store.package_store import UNCOUNTED, Package, PackageFilter
+from nanny_ops.control.holds import release as suspect_release
+from nanny_ops.control.holds import skips
+from nanny_ops.control.holds.interface import (
+    HeldSuspect,
+    HoldReach,
+    describe_unheld_pins,
+    find_proposed_holds,
+    held_suspects_of_teams,
+    hold_response,
+    is_pin_pending,
+    pin_coverage,
+    remove_ended_pins,
+    remove_hold,
+    unheld_pins_of_teams,
+    visible_hold,
+)
+from nanny_ops.control.holds.store import hold_store
+from nanny_ops.control.holds.store.hold_store import HeldPackage
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status.package_pattern import first_match, matches_of, matching
+from nanny_ops.control.update_status.store import package_store
+from nanny_ops.control.update_status.store.package_store import UNCOUNTED, Package, PackageFilter
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import held_text
 from nanny_ops.protocol.action import Action, Advice
@@ -36,11 +50,11 @@ def page(
     tx: Tx, teams: Collection[str], limit: int, offset: int, now: datetime, *, ended: bool, suspects: bool, prefix: str
 ) -> tuple[list[PackageException], int]:
     """Return a page and the total: first the ``suspects``, then the holds of users, newest first."""
-    first = [_of_suspect(item) for item in held_suspects.of_teams(tx, teams)] if suspects else []
+    first = [_of_suspect(item) for item in held_suspects_of_teams(tx, teams)] if suspects else []
     first = [item for item in first if item.id.startswith((prefix.lower(), f"exception-{prefix.lower()}"))]
     shown = first[offset : offset + limit]
     if shown and offset == 0:
-        shown[0] = replace(shown[0], hint=unheld_pins.describe(unheld_pins.of_teams(tx, teams)))
+        shown[0] = replace(shown[0], hint=describe_unheld_pins(unheld_pins_of_teams(tx, teams)))
     rows, total = hold_store.page(
         tx, teams, limit - len(shown), max(0, offset - len(first)), None if ended else now, prefix
     )
@@ -53,7 +67,7 @@ def get(tx: Tx, person: Person, key: str, now: datetime, target_id: str = "") ->
     if suspect:
         siblings = _siblings(tx, suspect, for_all=not target_id)
         return replace(_of_suspect(suspect), siblings=[one.package for one in siblings])
-    return of_user(tx, hold_admin.visible(tx, person, key), now)
+    return of_user(tx, visible_hold(tx, person, key), now)
 
 
 def release(
@@ -65,7 +79,7 @@ def release(
     """
     suspect = _suspect(tx, person, key)
     if suspect is None:
-        return hold_admin.remove(tx, person, key, now)
+        return remove_hold(tx, person, key, now)
     person.require(suspect.team_id, "operator", "patch")
     return _release(tx, suspect, now, "", with_siblings=with_siblings)
 
@@ -92,7 +106,7 @@ def _siblings(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[HeldSuspec
     """Return the other holds of its source package; a package seldom installs without those."""
     if not suspect.siblings:
         return []
-    held = held_suspects.of_teams(tx, [suspect.team_id])
+    held = held_suspects_of_teams(tx, [suspect.team_id])
     siblings = [one for one in held if (one.package, one.version) in suspect.siblings]
     if for_all:
         return [one for one in siblings if one.undone_on == suspect.undone_on]
@@ -137,7 +151,7 @@ def _end_pins(tx: Tx, team_id: str, places: set[TargetId], held_siblings: list[s
     if held_siblings:  # the node pins the packages of one source together
         return f"Its pin stays until the rest of its source package is released: {join_names(held_siblings)}."
     stays = "Its pin stays, since another hold or an unfinished search needs it."
-    return unpin.remove_now(tx, team_id, places, now) or stays
+    return remove_ended_pins(tx, team_id, places, now) or stays
 
 
 def by_target(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[PackageException]]:
@@ -162,12 +176,12 @@ def holding(tx: Tx, teams: Collection[str], names: Collection[str], now: datetim
 def in_force(tx: Tx, team_id: str, now: datetime) -> list[PackageException]:
     """Return all holds of a team, of either kind."""
     of_users = (of_user(tx, row, now) for row in hold_store.active(tx, team_id, now))
-    return [*map(_of_suspect, held_suspects.of_teams(tx, [team_id])), *of_users]
+    return [*map(_of_suspect, held_suspects_of_teams(tx, [team_id])), *of_users]
 
 
 def of_target(tx: Tx, team_id: str, key: str, rows: Sequence[HeldPackage], now: datetime) -> list[PackageException]:
     """Return the suspects that are held back on a guest or host, followed by these holds of users."""
-    suspects = [item for item in held_suspects.of_teams(tx, [team_id]) if key in map(_key, item.targets.values())]
+    suspects = [item for item in held_suspects_of_teams(tx, [team_id]) if key in map(_key, item.targets.values())]
     return [*map(_of_suspect, suspects), *(of_user(tx, row, now) for row in rows)]
 
 
@@ -185,9 +199,9 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
             if felt:
                 holders = [f"{one.label} by {'the running search' if one.search_id else one.held_by}" for one in felt]
                 found[key] = f"Held: {join_names(holders)}."
-    for pins in unheld_pins.of_teams(tx, teams):
+    for pins in unheld_pins_of_teams(tx, teams):
         key = _key(pins.target)
-        found[key] = f"{found.get(key, '')} {unheld_pins.describe([pins])}".strip()
+        found[key] = f"{found.get(key, '')} {describe_unheld_pins([pins])}".strip()
     return found
 
 
@@ -219,8 +233,8 @@ def _with_pending(tx: Tx, team_id: str, now: datetime) -> dict[str, tuple[list[P
 
 def proposals(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHold]:
     """Return the proposed holds, without those that are held already on every target that they are for."""
-    found = hold_proposal.find(tx, teams, now)
-    held = {(one.team_id, one.package, one.version): one for one in held_suspects.of_teams(tx, teams if found else ())}
+    found = find_proposed_holds(tx, teams, now)
+    held = {(one.team_id, one.package, one.version): one for one in held_suspects_of_teams(tx, teams if found else ())}
 
     def is_held(proposal: ProposedHold) -> bool:
         suspect = held.get((proposal.team_id, proposal.package, proposal.version))
@@ -233,25 +247,25 @@ def proposals(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHol
     return [proposal for proposal in found if not is_held(proposal)]
 
 
-def of_user(tx: Tx, row: HeldPackage, now: datetime, reached: hold_admin.Reach | None = None) -> PackageException:
+def of_user(tx: Tx, row: HeldPackage, now: datetime, reached: HoldReach | None = None) -> PackageException:
     """Return the hold of a user with the names of that user and of what it is for."""
     shown = _with_holder(tx, row, now, reached)
-    pinned, unpinned = hold_pins.coverage(tx, row) if shown.active else ([], [])
+    pinned, unpinned = pin_coverage(tx, row) if shown.active else ([], [])
     return replace(
         shown,
         applies_to=_applies_to(tx, row),
         release_command=_command(row.id) if shown.active else "",
         pinned=bool(pinned) and not unpinned,
         unpinned_on=join_names(unpinned) if pinned else "",
-        pin_pending=shown.active and hold_pins.is_pending(tx, row, now),
+        pin_pending=shown.active and is_pin_pending(tx, row, now),
     )
 
 
-def _with_holder(tx: Tx, row: HeldPackage, now: datetime, reached: hold_admin.Reach | None = None) -> PackageException:
+def _with_holder(tx: Tx, row: HeldPackage, now: datetime, reached: HoldReach | None = None) -> PackageException:
     """Return the hold of a user without its targets and pins, which take queries to find."""
     user = tx.found(("holder", row.created_by), lambda: user_store.get(tx, row.created_by))
     held_by = user.email if user else "a deleted user"
-    return replace(hold_admin.to_response(row, now, reached), team_id=row.team_id, held_by=held_by)
+    return replace(hold_response(row, now, reached), team_id=row.team_id, held_by=held_by)
 
 
 def _applies_to(tx: Tx, row: HeldPackage) -> str:
@@ -305,7 +319,7 @@ def _by_target(
     only_pending_suspects: bool = False,
 ) -> dict[str, tuple[Candidate, list[PackageException]]]:
     found: dict[str, tuple[Candidate, list[PackageException]]] = {}
-    for suspect in held_suspects.of_teams(tx, [team_id]):
+    for suspect in held_suspects_of_teams(tx, [team_id]):
         shown = _of_suspect(suspect)
         for target in suspect.targets.values():
             if only_pending_suspects and target.place in suspect.not_pending:
@@ -322,7 +336,7 @@ def _by_target(
 def _suspect(tx: Tx, person: Person, key: str) -> HeldSuspect | None:
     if hold_store.get(tx, key, person.teams):
         return None
-    return next((item for item in held_suspects.of_teams(tx, person.teams) if item.id == key), None)
+    return next((item for item in held_suspects_of_teams(tx, person.teams) if item.id == key), None)
 
 
 def _key(target: Candidate) -> str:

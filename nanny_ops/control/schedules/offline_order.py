@@ -12,13 +12,13 @@ from typing import NamedTuple
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.forecasts import estimate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import estimate
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import terms as schedule_terms

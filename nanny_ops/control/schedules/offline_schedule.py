@@ -15,12 +15,12 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.gate import exclusion as guest_exclusion
+from nanny_ops.control.holds.store import hold_store
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.order_kind import record_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import offline_order, work

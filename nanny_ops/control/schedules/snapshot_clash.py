@@ -16,10 +16,10 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.maintenance import obstacle
-from nanny_ops.control.patching import backup_storage, forecast_protection, snapshot_retention
-from nanny_ops.control.patching.store import prune_store
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.snapshots import backup_storage, forecast_protection
+from nanny_ops.control.snapshots.interface import allows_prune, is_pruning_switched_off, retention_hours
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.windows import occurrence
 from nanny_ops.protocol.maintenance import MaintenanceOptions
@@ -63,7 +63,7 @@ def removals(tx: Tx, shown: Schedule, now: datetime) -> list[str]:
         if not _remedy(tx, clash)
     ]
     options = _copying_options(shown)
-    if not lines and options and options.remove_snapshots and not prune_store.is_switched_off(tx):
+    if not lines and options and options.remove_snapshots and not is_pruning_switched_off(tx):
         return [REMOVES]
     return lines
 
@@ -83,10 +83,10 @@ def warnings(tx: Tx, shown: Schedule, now: datetime) -> list[str]:
 
 def _remedy(tx: Tx, clash: _Clash) -> str:
     """Return what the admin has to do; empty if the maintenance removes the snapshots."""
-    if prune_store.is_switched_off(tx):
+    if is_pruning_switched_off(tx):
         return "The setting snapshot_prune is off, so remove them with 'nanny-ops snapshot prune' before each run."
     keep_none = _change(clash.for_guests, "--snapshot-keep", "0")
-    if not all(guest.agent and snapshot_retention.allows_prune(tx, guest.agent) for guest in clash.guests):
+    if not all(guest.agent and allows_prune(tx, guest.agent) for guest in clash.guests):
         return f"A node's policy does not allow prune. To keep no snapshot after a good patch, run: {keep_none}"
     if clash.options.remove_snapshots:
         return ""
@@ -145,12 +145,12 @@ def _leaves_snapshots(tx: Tx, patches: _Party, maintenance: _Party, now: datetim
     policy = patches.definition.policy
     if policy.mode != "apply" or not policy.protect.endswith("snapshot"):
         return False
-    if prune_store.is_switched_off(tx):
+    if is_pruning_switched_off(tx):
         return True
     if policy.snapshot_keep == 0:
         return False
     nights = occurrence.load(tx, patches.window_id)
-    reach = timedelta(hours=snapshot_retention.hours_of(policy), seconds=nights.window.duration_seconds)
+    reach = timedelta(hours=retention_hours(policy), seconds=nights.window.duration_seconds)
     for window in islice(occurrence.load(tx, maintenance.window_id).allowed_after(now), WINDOWS):
         night = next(nights.allowed_after(window.start - reach), None)
         if night is not None and night.start < window.end:

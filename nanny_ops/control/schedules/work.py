@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.maintenance import store as maintenance_store
@@ -14,7 +15,6 @@ from nanny_ops.control.maintenance import trial
 from nanny_ops.control.maintenance import verdict as maintenance_verdict
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.pause import switch
 from nanny_ops.control.rollouts import failure_recording, lock, rings_after_failure
 from nanny_ops.control.rollouts import kind as rollout_kind

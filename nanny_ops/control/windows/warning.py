@@ -5,7 +5,7 @@ from datetime import date, datetime, time, timedelta
 from functools import lru_cache
 from itertools import islice, pairwise, takewhile
 
-from nanny_ops.control.patching.estimate import DEFAULT_PATCH
+from nanny_ops.control.forecasts.estimate import DEFAULT_PATCH
 from nanny_ops.control.windows.local_time import WEEKDAYS, to_wall
 from nanny_ops.control.windows.occurrence import Occurrences, StartRule, parse_rule
 from nanny_ops.protocol.text import duration

@@ -12,7 +12,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
-from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.api import exclusion as exclusion_api
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import schedule_service
@@ -25,7 +24,7 @@ from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.plane import ADMIN, Plane
-from tests.fakes.night.release import careful
+from tests.fakes.night.release import careful, hold_admin
 from tests.fakes.night.scenario import NODES, Scenario
 
 SCHEDULE = "nightly"

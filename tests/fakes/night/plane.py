@@ -28,12 +28,12 @@ from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.orders.driver import Driver
-from nanny_ops.control.patching import prune, scheduled_scan
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.protocol.operation import OPEN
 from tests.fakes.night import database, release
+from tests.fakes.night.release import prune, scheduled_scan
 from tests.fakes.night.stage import Stage
 
 TEAM = team_store.DEFAULT

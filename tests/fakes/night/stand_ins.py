@@ -29,6 +29,7 @@ from nanny_ops.machine.proxmox import transport
 from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.machine.system import boot_marker
 from nanny_ops.protocol.text import clock
+from tests.fakes.night.release import TASK_PACKAGES
 
 #: The functions that a night answers, by the name under which it does.
 REAL: dict[str, Any] = {
@@ -54,7 +55,7 @@ REAL: dict[str, Any] = {
     "Popen": subprocess.Popen,
 }
 #: Packages whose modules the product imports only when it needs them; they must be there before they are searched.
-_LATE = ("machine.jobs", "machine.procedure", "machine.proxmox", "control.patching", "control.rollouts")
+_LATE = ("machine.jobs", "machine.procedure", "machine.proxmox", *(f"control.{name}" for name in TASK_PACKAGES))
 
 _answers: dict[str, Callable[..., Any]] = {}
 #: For each module that was searched, the functions that swap what it holds.

@@ -16,12 +16,12 @@ from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.fleet.store.storage_store import Storage
+from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.orders import breaker, leases, lifecycle, relocation
 from nanny_ops.control.orders.breaker import Pause
 from nanny_ops.control.orders.capacity import Bounds
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.operation import Ack, Outcome, Status

@@ -8,13 +8,14 @@ import pytest
 from sqlalchemy import Engine, event
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.patching import hold_admin
-from nanny_ops.control.patching.package_pattern import bare_name, matches_of, matching
-from nanny_ops.control.patching.store import estimate_store, release_upgrade_store
+from nanny_ops.control.forecasts.store import estimate_store
+from nanny_ops.control.holds import hold_admin
+from nanny_ops.control.patch_records.store import release_upgrade_store
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.schedules import hold_list
+from nanny_ops.control.update_status.package_pattern import bare_name, matches_of, matching
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.report import ReportTarget
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -41,7 +42,7 @@ def count_queries(database: Database, read: Callable[[Tx], object]) -> int:
     ("read", "index"),
     [
         (lambda tx: report_store.children(tx, TEAM, "rollout-1", None), "ix_operations_parent_id"),
-        (lambda tx: release_upgrade_store.ended(tx, TEAM, NOW, NOW), "ix_operations_finished_at"),
+        (lambda tx: release_upgrade_store.ended_upgrades(tx, TEAM, NOW, NOW), "ix_operations_finished_at"),
     ],
     ids=["tasks of a run", "release upgrades"],
 )

@@ -9,7 +9,7 @@ from nanny_ops.control.console.display import short
 from nanny_ops.control.console.page import Visit
 from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts.canary import PRODUCTION
 
 #: How long after the first node the steps are shown; not everybody wants a schedule or a report.

@@ -7,9 +7,9 @@ from nanny_ops.control.activity import attention, order_history, overview
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guest_state import nights, seen
+from nanny_ops.control.holds.interface import describe_unheld_pins, unheld_pins_of_teams
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.patching.failure import unheld_pins
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.state import Control
 from nanny_ops.protocol import kept_by
@@ -46,7 +46,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             to_repair=[state.machine.name for state in fleet.broken],
             held={update: sorted(machines[key].name for key in keys) for update, keys in fleet.held.updates.items()},
             pinned={name: sorted(machines[key].name for key in keys) for name, keys in fleet.held.pinned.items()},
-            unheld_pins=unheld_pins.describe(unheld_pins.of_teams(tx, person.teams)),
+            unheld_pins=describe_unheld_pins(unheld_pins_of_teams(tx, person.teams)),
             weak_symptoms=fleet.weak_symptoms,
             history=nights.in_words(fleet.history),
             agents=len(fleet.agents),

@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, metrics, operations, packages
 from nanny_ops.control.db.tables.patch import order_events
 from nanny_ops.control.db.tables.proxmox import usage_days
-from nanny_ops.control.patching.store.caveat_store import CAUSE
+from nanny_ops.control.patching.interface import UNPROTECTED_COLUMN
 
 #: Values that a query names at most; beyond that the caller filters.
 MAX_KEYS_PER_QUERY = 500
@@ -60,7 +60,9 @@ def orders_since(tx: Tx, teams: Collection[str], kind: str, since: datetime, lim
     chosen &= func.coalesce(operations.c.request["mode"].as_string(), "") != "dry-run"
     chosen &= operations.c.request["step", "investigation_id"].as_string().is_(None)
     protect = func.coalesce(operations.c.request["protect"].as_string(), "none").label("protect")
-    query = select(*(operations.c[name] for name in columns), protect, CAUSE.label("unprotected")).where(chosen)
+    query = select(*(operations.c[name] for name in columns), protect, UNPROTECTED_COLUMN.label("unprotected")).where(
+        chosen
+    )
     return tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(limit)).all()
 
 

@@ -14,7 +14,7 @@ from nanny_ops.control.assistant.tool import Tool, Verdict, count, extend, join_
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import proxmox_store, task_store
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject

@@ -22,7 +22,8 @@ from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insuff
 from nanny_ops.control.assistant.tools.patched_only import is_left_alone
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
 from nanny_ops.control.fleet import missing_agent
-from nanny_ops.control.patching import preview, safeguards
+from nanny_ops.control.patching import safeguards
+from nanny_ops.control.patching.interface import FULL_UPGRADE_MANAGERS, MAX_PREVIEW_PACKAGES
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import review as patch_review
@@ -118,9 +119,7 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
     if proposal.start:
         _set_period(view, proposal, proposal.start, due)
         systems = {target: system_of(view, target).replace(" ", ":") for target in due}
-        proposal.only_whole = {
-            target for target in due if script_for([systems[target]])[0] in preview.FULL_UPGRADE_MANAGERS
-        }
+        proposal.only_whole = {target for target in due if script_for([systems[target]])[0] in FULL_UPGRADE_MANAGERS}
     for targets in _groups(due):
         only = sorted({item.name for target in targets for item in pending[target]}) if args.packages else []
         _add_plan(view, proposal, _request(targets, only, args), targets)
@@ -311,7 +310,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
 def _names(plan: RolloutPlan) -> list[str]:
     """Return the packages that a plan upgrades; none if an order could not name them all."""
     names = sorted({package.name for package in plan.packages() if package.old_version})
-    return names if len(names) <= preview.MAX_PACKAGES else []
+    return names if len(names) <= MAX_PREVIEW_PACKAGES else []
 
 
 def _scans(targets: Sequence[Target]) -> Iterator[Action]:

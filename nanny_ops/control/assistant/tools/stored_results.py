@@ -5,11 +5,11 @@ from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Filter
 from nanny_ops.control.assistant.tool import Tool, count, listed, minute, refs
 from nanny_ops.control.assistant.tools.activity import SEARCHED
+from nanny_ops.control.failure_details import patch_story
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.patching import explanation
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import patch_story
 from nanny_ops.control.release_upgrades import table
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store

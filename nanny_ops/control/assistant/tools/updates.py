@@ -28,8 +28,8 @@ from nanny_ops.control.assistant.tools.patched_only import is_left_alone, tally_
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import end_of_life_store, package_set_store
-from nanny_ops.control.patching.package import describe_stored_reason
 from nanny_ops.control.schedules import hold_list
+from nanny_ops.control.update_status.package import describe_stored_reason
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.installed import InstalledPackage

@@ -54,7 +54,7 @@ upkeep = Table(
     Index("ix_upkeep_team_id", "team_id"),
 )
 
-#: The versions that a target holds or has released after failures; see ``patching/failure/version_table.py``. The rows
+#: The versions that a target holds or has released after failures; see ``failures/version_table.py``. The rows
 #: belong to the target's row of ``upkeep``, and move with it. ``position`` puts the likeliest suspect first.
 held_versions = Table(
     "held_versions",

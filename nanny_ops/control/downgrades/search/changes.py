@@ -6,17 +6,13 @@ from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import SearchProgress
 from nanny_ops.control.downgrades.search import texts
+from nanny_ops.control.failure_details import downgrade_search
+from nanny_ops.control.failures import failure_history, recent_updates, repair_check
+from nanny_ops.control.failures.interface import not_restarted
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import (
-    downgrade_effect,
-    downgrade_search,
-    failure_history,
-    recent_updates,
-    repair_check,
-)
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport, restored
@@ -70,9 +66,9 @@ class Changes:
         if may_have_changed or self.downgraded != before:
             progress.has_changed, progress.needs_reboot = True, bool(report.reboot_required)
             progress.restarted = list(dict.fromkeys([*progress.restarted, *report.restarted]))
-            progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
+            progress.not_restarted = [one.name for one in not_restarted(report, progress.on_trial)]
             search.not_started = self._not_started(report)
-            stale = downgrade_effect.not_restarted(report, search.candidates)
+            stale = not_restarted(report, search.candidates)
             search.stale = [one.name for one in stale if one.name in search.failing and one.why != "failed"]
             progress.changed_at, search.is_checked = patch_downgrade.ended_at(patch, self._run.now), False
             progress.symptom = "unknown"

@@ -8,12 +8,13 @@ from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import Ending, SearchProgress
 from nanny_ops.control.downgrades.search import results
 from nanny_ops.control.downgrades.search.bisection import Conclusion
+from nanny_ops.control.failures import failure_history, recent_updates, repair_check
+from nanny_ops.control.failures.failure_history import FailedTest
+from nanny_ops.control.failures.interface import Damage, release_after_search, remember_interrupted_search
+from nanny_ops.control.observation.interface import confirm_faulty_updates
 from nanny_ops.control.orders import parent
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import confirmation, failure_history, recent_updates, repair_check, search_step
-from nanny_ops.control.patching.failure.failure_history import FailedTest
-from nanny_ops.control.patching.failure.target_damage import Damage
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.result_record import ResultRecord
@@ -33,7 +34,7 @@ def found(run: ParentOrder, search: SearchProgress, conclusion: Conclusion, mach
         guilty, others = (recent_updates.versions_of(*part) for part in (faulty, machine.updates))
         failure_history.blame_downgraded(run.tx, machine.place, guilty, others, is_confirmed=True)
     if keys not in ([symptoms.DAMAGE], [symptoms.HEALTH]):
-        confirmation.confirm(run.tx, machine.place, faulty, keys, run.now)
+        confirm_faulty_updates(run.tx, machine.place, faulty, keys, run.now)
     _finish(run, Outcome.OK, results.found(machine, progress, search))
 
 
@@ -43,17 +44,17 @@ def without_cause(run: ParentOrder, search: SearchProgress, end: Ending, machine
     named, is_excluded = (machine.named, machine.is_excluded) if machine else (spec.name, spec.ignore_exclusion)
     search.question, progress.cleared, progress.waits_for = None, end.cleared, []
     if search.unfinished:
-        search_step.remember_interruption(run.tx, spec.place)
+        remember_interrupted_search(run.tx, spec.place)
     if spec.repaired_by:
         search.is_held = end.keeps_holds or progress.symptom == "stays"
         if not search.is_held:  # the next patch installs them with a health check, and searches again if that fails
-            search_step.release(run.tx, spec.place, progress.on_trial)
+            release_after_search(run.tx, spec.place, progress.on_trial)
         record = results.after_repair(progress, search, end.record, named, is_excluded=is_excluded)
         _finish(run, end.outcome if progress.symptom == "ended" else _record_damage(run, record), record)
         return
     progress.symptom = end.symptom
     _remember_test(run, search)
-    search_step.release(run.tx, spec.place, progress.on_trial)  # nothing speaks against them
+    release_after_search(run.tx, spec.place, progress.on_trial)  # nothing speaks against them
     outcome = Outcome.PARTIAL if progress.on_trial and machine else end.outcome
     _finish(run, outcome, results.without_cause(progress, search, end.record, named, is_excluded=is_excluded))
 

@@ -16,8 +16,9 @@ from nanny_ops.control.downgrades.search import bisection, closing, failures, re
 from nanny_ops.control.downgrades.search.bisection import Conclusion, Trial
 from nanny_ops.control.downgrades.search.changes import Changes
 from nanny_ops.control.downgrades.search.trials import Trials
+from nanny_ops.control.failures import recent_updates
+from nanny_ops.control.failures.interface import services_awaiting_restart
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import downgrade_effect, recent_updates
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.downgrade_run import SearchStep
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -241,7 +242,7 @@ class _Driver:
         if self._search.not_started:  # a service that stays down fails the test with any versions
             return Ending(Outcome.UNKNOWN, results.not_started(machine, self._search.not_started))
         done = [one for one in recent_updates.record_of(machine.status).downgraded if one.update.source in present]
-        running = {one.update.source: downgrade_effect.waiting(machine.status, [one]) for one in done}
+        running = {one.update.source: services_awaiting_restart(machine.status, [one]) for one in done}
         untested = [source for source, services in running.items() if services]
         cleared = [source for source in self._progress.waiting if source not in untested]
         if untested:

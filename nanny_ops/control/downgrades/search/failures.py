@@ -6,7 +6,8 @@ from datetime import timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import symptoms
 from nanny_ops.control.downgrades.machine import Machine
-from nanny_ops.control.patching.failure import failure_history, known_regression
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.interface import ERROR_LINE
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState, TestResult
 
 #: How long a test waits for a client or a job, and how often it checks meanwhile.
@@ -25,7 +26,7 @@ def reported(tx: Tx, machine: Machine) -> dict[str, str]:
     if not current:
         return {key: known[key] for key in leading[:1]}
     current += [one for one in own.failures if one.symptom.key != leading[0] and not current[0].is_covered_by(one)]
-    current.sort(key=lambda one: (one.symptom.signal == known_regression.ERROR_LINE, -one.found_at.timestamp()))
+    current.sort(key=lambda one: (one.symptom.signal == ERROR_LINE, -one.found_at.timestamp()))
     return {one.symptom.key: one.symptom.text for one in current}
 
 

@@ -9,14 +9,12 @@ from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
 from nanny_ops.control.downgrades.search import bisection, failures, ordering, texts, trials
-from nanny_ops.control.patching import hold, image
-from nanny_ops.control.patching.failure import (
-    downgrade_search,
-    failure_history,
-    regressions,
-    repair_check,
-)
-from nanny_ops.control.patching.options import UNIT
+from nanny_ops.control.failure_details import downgrade_search
+from nanny_ops.control.failures import failure_history, repair_check
+from nanny_ops.control.holds.interface import held_patterns_by_target
+from nanny_ops.control.observation.interface import open_regressions_at
+from nanny_ops.control.patch_records import image
+from nanny_ops.control.patch_records.options import UNIT
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.action import Action, Advice
@@ -61,7 +59,7 @@ def start(
 
 def _add_failing_services(tx: Tx, machine: Machine, search: SearchProgress, chosen: Sequence[DowngradeChoice]) -> None:
     """Store the services that fail, their own update, and which of their failures a restart hides for a while."""
-    known = [one.symptom for one in regressions.open_at(tx, machine.place)]
+    known = [one.symptom for one in open_regressions_at(tx, machine.place)]
     reported = [one for key in search.reported for one in known if one.key == key]
     search.failing = list(dict.fromkeys(one.service for one in reported if _is_service(one)))
     own = [used.name for one in reported for used in one.suspects if used.why == "unit"]
@@ -85,7 +83,7 @@ def _scope(
 ) -> downgrade_search.Scope:
     """Return the candidates and the chosen updates that are skipped. Raises Conflict if no candidate remains."""
     key = (machine.agent.id, machine.target.name)
-    held = hold.patterns_by_target(tx, machine.agent.team_id, [key], now)[key]
+    held = held_patterns_by_target(tx, machine.agent.team_id, [key], now)[key]
     excluded = _unsupported(tx, machine) | {
         one.source: _NOT_NAMED for one in machine.updates if one.source not in chosen
     }
@@ -129,7 +127,7 @@ def _preferred(tx: Tx, machine: Machine, candidates: Sequence[DowngradeChoice]) 
     Security updates and common libraries come first, so that they are missing for the shortest time. What a failing
     service uses comes last, so that the failure returns less often.
     """
-    failing = [one.symptom for one in regressions.open_at(tx, machine.place)]
+    failing = [one.symptom for one in open_regressions_at(tx, machine.place)]
     services = {*failure_history.of(machine.status).units, *(one.service for one in failing)}
     packages = {used.name for one in failing for used in one.suspects}
 

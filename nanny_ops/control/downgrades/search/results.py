@@ -7,7 +7,8 @@ from nanny_ops.control.downgrades import facts
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress, SearchProgress
 from nanny_ops.control.downgrades.search import texts
-from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, downgrade_search
+from nanny_ops.control.failure_details import downgrade_offer, downgrade_search
+from nanny_ops.control.failures.interface import MAX_NAMED_SERVICES
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.result_record import ResultRecord
@@ -154,7 +155,7 @@ def not_fixed(machine: Machine, search: SearchProgress, sources: Sequence[str]) 
 
 def not_in_effect(machine: Machine, sources: Sequence[str], services: Sequence[str]) -> ResultRecord:
     """Return the finding of a test in which some services kept running the newer version."""
-    running = first_of(services, downgrade_effect.NAMED)
+    running = first_of(services, MAX_NAMED_SERVICES)
     return result_record.of(
         f"failure continues; the search could not test {texts.names(sources)}",
         status="the test also failed with the updates downgraded",
@@ -165,7 +166,7 @@ def not_in_effect(machine: Machine, sources: Sequence[str], services: Sequence[s
 
 def not_started(machine: Machine, services: Sequence[str]) -> ResultRecord:
     """Return the finding of a test for which a failed service was not started."""
-    names = first_of(services, downgrade_effect.NAMED)
+    names = first_of(services, MAX_NAMED_SERVICES)
     return result_record.of(
         _NO_RESULT,
         status=_NOT_FIXED,

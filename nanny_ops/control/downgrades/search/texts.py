@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from nanny_ops.control.downgrades import facts
 from nanny_ops.control.downgrades.progress import Progress, SearchProgress
-from nanny_ops.control.patching.failure import downgrade_search
+from nanny_ops.control.failure_details import downgrade_search
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.text.plural import counted, first_of
 

@@ -8,8 +8,8 @@ from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import SearchProgress
 from nanny_ops.control.downgrades.search import failures, texts, waiting
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade_run import Answerer, SearchQuestion, SearchStep, SymptomState, TestResult
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored

@@ -12,7 +12,7 @@ from nanny_ops.control.downgrades.progress import SearchProgress
 from nanny_ops.control.downgrades.search import failures
 from nanny_ops.control.downgrades.symptom_result import MAX_SILENCE
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.protocol.downgrade_run import SearchStep
 from nanny_ops.protocol.logic import silence, step_end
 from nanny_ops.protocol.logic.step_end import Next

@@ -6,7 +6,7 @@ from typing import TypeVar
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching.failure import story
+from nanny_ops.control.failure_details import story
 from nanny_ops.protocol.views.host import HostRow
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 

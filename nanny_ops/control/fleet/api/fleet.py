@@ -8,6 +8,7 @@ from fastapi import Query
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import GuestFilter
@@ -17,7 +18,6 @@ from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Page, Paging
 from nanny_ops.control.http.problem import check_choice
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.patching.failure import story
 from nanny_ops.control.schedules import patch_times
 from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.operation import parse_vmid

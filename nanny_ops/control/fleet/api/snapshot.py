@@ -11,7 +11,7 @@ from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.patching import rollback
+from nanny_ops.control.snapshots import rollback
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.rollback import RollbackPreview

@@ -16,6 +16,7 @@ from nanny_ops.control.console.download import csv_file
 from nanny_ops.control.console.navigation import proxmox_url
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition
 from nanny_ops.control.fleet import fleet, guest_search, missing_agent, snapshot
 from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
@@ -23,7 +24,6 @@ from nanny_ops.control.fleet.store import guest_search_store, proxmox_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.guest_state import attempt, held
 from nanny_ops.control.http.page import Paging
-from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.schedules import patch_times
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.text.clock import stamp_optional

@@ -4,6 +4,9 @@ from dataclasses import replace
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.dependencies import storage_server
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failures import searches
+from nanny_ops.control.failures.failure_history import name_of
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
@@ -12,12 +15,10 @@ from nanny_ops.control.losses.describe.context import Context, Found, named
 from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import prune
-from nanny_ops.control.patching.downgrade import PARENT_KIND
-from nanny_ops.control.patching.failure import searches, story
-from nanny_ops.control.patching.failure.failure_history import name_of
+from nanny_ops.control.patch_records.downgrade import PARENT_KIND
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.snapshots import prune
 from nanny_ops.protocol.kept_state import DAYS
 from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.logic.remedy import lacks_protection

@@ -2,11 +2,11 @@
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
+from nanny_ops.control.failures import searches
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts import event_facts, task_result, text
 from nanny_ops.control.notifications.texts.text import Text
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import searches
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.operation import GOOD

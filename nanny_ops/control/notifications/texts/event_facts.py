@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import status_update
 from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.clock import STAMP, parse_reported
 from nanny_ops.protocol.text.local_times import moment

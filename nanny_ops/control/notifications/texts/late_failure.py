@@ -7,7 +7,7 @@ import msgspec
 
 from nanny_ops.control.notifications.texts import text
 from nanny_ops.control.notifications.texts.text import Part, Text
-from nanny_ops.control.patching.observation.failure_events import FailingTarget, FailureFound, RegressionFound
+from nanny_ops.control.observation.interface import FailingTarget, FailureFound, RegressionFound
 from nanny_ops.control.reports import wording
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol import result_record

@@ -4,15 +4,16 @@ from collections.abc import Mapping
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import held_versions
 from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.holds.interface import describe_pinned_fixes, pinned_fixes_of_team
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts import text
 from nanny_ops.control.notifications.texts.text import Text
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import held_versions, pinned_fixes
-from nanny_ops.control.patching.rollback import DONE, DOUBTFUL, UNCHECKED, RollbackSpec
+from nanny_ops.control.snapshots.rollback import DONE, DOUBTFUL, UNCHECKED, RollbackSpec
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol import data_loss, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.judge import OrderFacts
@@ -56,8 +57,8 @@ def of_undone_updates(tx: Tx, team_id: str, record: Record) -> Text:
             installed=f"{packages}, because no update check had noticed the rollback before the next patch",
             action="if these updates cause the failure again, roll back again",
         )
-    places = [one.target.place for one in pinned_fixes.of_team(tx, team_id) if one.target.name == name]
-    result = result.adding(note=[pinned_fixes.describe(tx, team_id, place) for place in places])
+    places = [one.target.place for one in pinned_fixes_of_team(tx, team_id) if one.target.name == name]
+    result = result.adding(note=[describe_pinned_fixes(tx, team_id, place) for place in places])
     return text.of_result(name, result, "/console/holds" if detail["held"] else "/console/orders")
 
 

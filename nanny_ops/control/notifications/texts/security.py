@@ -6,10 +6,11 @@ from typing import Any
 
 from nanny_ops.control.advisories import changelog, node_kernel
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import held_versions
 from nanny_ops.control.fleet import selection
+from nanny_ops.control.holds import skips
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts.text import Text
-from nanny_ops.control.patching.failure import held_versions, skips
 from nanny_ops.control.schedules import next_run
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.report import guests_and_hosts

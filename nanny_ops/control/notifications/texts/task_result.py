@@ -2,20 +2,22 @@
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.holds.interface import describe_pinned_fixes
 from nanny_ops.control.notifications import rule, step_event
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts import endings, event_facts, rollback, text
 from nanny_ops.control.notifications.texts.text import Part, Text
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import kernel, patch_record, status_update
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import pinned_fixes
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patching.interface import patch_record_of
+from nanny_ops.control.reboots import kernel
 from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol import data_loss, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic import trial_text
@@ -102,12 +104,12 @@ def of_repair_wait(tx: Tx, record: Record) -> Text:
 
 def with_pinned_fixes(tx: Tx, team_id: str, place: TargetId, result: ResultRecord) -> ResultRecord:
     """Return a result with the security updates that pins keep from a target."""
-    return result.adding(note=pinned_fixes.describe(tx, team_id, place))
+    return result.adding(note=describe_pinned_fixes(tx, team_id, place))
 
 
 def _of_patch(tx: Tx, order: StoredOrder) -> ResultRecord:
     verdict = patch_verdict.of(order)
-    result = patch_record.of(tx, order, verdict)
+    result = patch_record_of(tx, order, verdict)
     warnings = [words for code, words in _IN_SUBJECT.items() if verdict.level == "warning" and verdict.reason(code)]
     return result.replacing("; ".join([result.headline, *warnings]))
 

@@ -7,9 +7,8 @@ from fastapi import Query
 from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.orders import leases, lifecycle
+from nanny_ops.control.orders import leases, lifecycle, recovery
 from nanny_ops.control.orders.capacity import bounds_of
-from nanny_ops.control.patching import recovery
 from nanny_ops.control.schedules import lost_run
 from nanny_ops.control.state import Control, State
 from nanny_ops.errors import Forbidden, TargetBusy

@@ -21,8 +21,8 @@ from nanny_ops.control.orders.pages import patch_result
 from nanny_ops.control.orders.pages.output import read_progress
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.api import history as package_history_api
-from nanny_ops.control.patching.store import package_history_store
+from nanny_ops.control.package_history import api as package_history_api
+from nanny_ops.control.package_history.interface import HistoryFilter
 from nanny_ops.control.release_upgrades import api as release_upgrade_api
 from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.rollouts import target_record
@@ -113,7 +113,7 @@ async def download_package_history(visit: AsVisit, query: Wanted) -> Response:
     """Download each change of a package on the chosen days, oldest first."""
     days = query.for_visit(visit)
     until = days.before or visit.now + timedelta.resolution
-    wanted = package_history_store.Filter(teams=days.teams, since=days.since or EPOCH, until=until)
+    wanted = HistoryFilter(teams=days.teams, since=days.since or EPOCH, until=until)
     return await package_history_api.export_package_history(visit.control, wanted)
 
 

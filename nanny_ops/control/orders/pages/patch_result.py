@@ -6,11 +6,11 @@ from urllib.parse import urlencode
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details.interface import remainder_of_patch
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.pages import since_patch
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol import result_record
@@ -70,7 +70,7 @@ def _tone(patch: PatchOperation, verdict: TargetVerdict) -> str:
 
 
 def _with_remainder(tx: Tx, order: StoredOrder, result: PatchResult) -> PatchResult:
-    rest = next_steps.remainder(tx, order)
+    rest = remainder_of_patch(tx, order)
     if rest is None:
         return result
     options = [(_FORM_FIELDS.get(name, name), "true") for name in rest.options]

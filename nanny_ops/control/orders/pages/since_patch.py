@@ -2,11 +2,12 @@
 
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition, failure_history
+from nanny_ops.control.failures.interface import condition_of_order
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import condition, failure_history, left_broken
-from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.update_status.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.protocol.verdict import PASSED, TargetVerdict
 
 #: The number of a target's newest tasks that are searched for a later patch.
@@ -16,7 +17,7 @@ _LATER_ORDERS = 50
 def status(tx: Tx, order: StoredOrder, verdict: TargetVerdict) -> str:
     """Return how today's state differs from the result of a patch, as a Status value; empty if it does not."""
     later = _last_change_after(tx, order)
-    today = left_broken.condition_of(tx, order)
+    today = condition_of_order(tx, order)
     page = f"see the page of the {'guest' if order.vmid else 'host'}"
     if today.may_be_broken and (later or verdict.is_restored):
         return f"current health status: {today.words}; {page}"

@@ -124,7 +124,7 @@ class StoredOrder:
     #: The parent order that has placed it.
     parent_id: str | None = None
     outputs_dropped_at: datetime | None = None
-    #: Of a patch that has ended; read it with ``patching.verdict.of``.
+    #: Of a patch that has ended; read it with ``patch_records.verdict.of``.
     verdict: dict[str, Any] | None = None
 
     @property

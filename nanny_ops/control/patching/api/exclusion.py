@@ -10,9 +10,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.gate import exclusion as guest_exclusion
+from nanny_ops.control.holds.interface import unpin_after_exclusion
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.patching import unpin
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.exclusion import ExclusionRequest, GuestExclusion
@@ -46,7 +46,7 @@ async def exclude_guest(
     def write(tx: Tx) -> tuple[Guest, str]:
         guest = guest_exclusion.exclude(tx, person, key, body or ExclusionRequest(), now)
         schedule_cover.resolve_findings(tx, guest.team_id, now)
-        return guest, unpin.after_exclusion(tx, guest, now)
+        return guest, unpin_after_exclusion(tx, guest, now)
 
     changed, pins = await control.database.write(write)
     return replace(await control.database.read(lambda tx: _to_response(tx, changed, now)), pins=pins)

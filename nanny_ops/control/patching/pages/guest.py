@@ -12,6 +12,7 @@ from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import split
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures import condition
 from nanny_ops.control.fleet import guest_search, left_alone
 from nanny_ops.control.fleet.pages.guest import Wanted, all_guests
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
@@ -19,12 +20,11 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.interruption import HOW_TO_OVERRIDE
-from nanny_ops.control.patching.failure import condition
-from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import review as patch_review
 from nanny_ops.control.schedules import cover as schedule_cover
+from nanny_ops.control.update_status.package_pattern import bare_name
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.action import Advice
 from nanny_ops.protocol.logic import plan_words

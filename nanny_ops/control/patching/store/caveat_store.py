@@ -10,12 +10,14 @@ from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.orders.store.order_store import StoredOrder
 
 #: The cause in the result of such a patch; NULL for any other order.
-CAUSE = operations.c.result["unprotected"].as_string()
+UNPROTECTED_COLUMN = operations.c.result["unprotected"].as_string()
 #: The same for what a successful patch has lost.
-LOST = operations.c.result["lost"].as_string()
+LOST_SERVICE_COLUMN = operations.c.result["lost"].as_string()
 
 
-def of_parents(tx: Tx, parent_ids: Collection[str], mark: ColumnElement[str] = CAUSE) -> dict[str, list[StoredOrder]]:
+def of_parents(
+    tx: Tx, parent_ids: Collection[str], mark: ColumnElement[str] = UNPROTECTED_COLUMN
+) -> dict[str, list[StoredOrder]]:
     """Return those of each rollout, oldest first."""
     query = select(operations).where(operations.c.parent_id.in_(parent_ids), mark.is_not(None))
     found = defaultdict[str, list[StoredOrder]](list)

@@ -3,16 +3,23 @@
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details.interface import (
+    downgraded_packages,
+    held_after_repair,
+    repair_record,
+    verdict_after_bisection,
+)
+from nanny_ops.control.failures import condition, failure_history, held_versions
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import condition, downgrade_repair, failure_history, held_versions, story
-from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.reports.ends.after_tries import End
 from nanny_ops.control.reports.target_item import item_of, number_of_updates, verdict_of
 from nanny_ops.control.rollouts import repair_result
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status.package import GONE
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.report import ReportTarget
 from nanny_ops.protocol.verdict import PASSED
@@ -24,17 +31,17 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     """Return the end of a target's repair; None if it has had none, or a later failure tells how it is."""
     verdict = verdict_of(target)
     patch = order_store.find(tx, target.order_id) if verdict.is_repaired and verdict.level in PASSED else None
-    verdict = downgrade_repair.after_bisection(tx, verdict)
+    verdict = verdict_after_bisection(tx, verdict)
     if patch is None or (repair := verdict.repair) is None:
         return None
     # Each other warning has an item of its own.
     verdict = replace(verdict, reasons=[one for one in verdict.reasons if one.code == _CODE])
-    packages, held = downgrade_repair.packages(tx, patch, repair), downgrade_repair.held(tx, patch, repair)
+    packages, held = downgraded_packages(tx, patch, repair), held_after_repair(tx, patch, repair)
     fixes = sorted({one.name for one in packages if one.security})
     today = condition.of(failure_history.of_target(tx, patch))
-    all_downgraded = downgrade_repair.packages(tx, patch, verdict_of(target).repair or repair)
+    all_downgraded = downgraded_packages(tx, patch, verdict_of(target).repair or repair)
     told = story.of_verdict(patch.id, verdict).as_record()
-    record = result_record.merged(told, downgrade_repair.record(tx, patch, verdict)).adding(
+    record = result_record.merged(told, repair_record(tx, patch, verdict)).adding(
         status=today.words if today.has_fault else "healthy",
         installed=_installed(tx, patch, has_downgraded=bool(packages)),
         pending=f"security updates: {join_names(fixes)}" if fixes else None,

@@ -3,18 +3,19 @@
 from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details.interface import Tries, details_of_tries
+from nanny_ops.control.failures import condition
+from nanny_ops.control.holds.interface import Suspects
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import explanation, status_update
-from nanny_ops.control.patching.failure import condition, tries_story
-from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.failure.tries_story import Tries
-from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.control.patching import explanation
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import item_of, number_of_updates, verdict_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.update_status import status_update
+from nanny_ops.control.update_status.store.offered_store import Version
 from nanny_ops.protocol import search_result
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.operation import Outcome
@@ -51,7 +52,7 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     if (tries := _read(tx, verdict_of(target))) is None:
         return None
     missing, fixes = _missing(tx, tries)
-    record = tries_story.of(tx, tries, lacks_fixes=bool(fixes)).as_record()
+    record = details_of_tries(tx, tries, lacks_fixes=bool(fixes)).as_record()
     record = record.replacing(installed=_installed(target, tries)).adding(
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
         note=explanation.lines(tx, tries.patch.id),

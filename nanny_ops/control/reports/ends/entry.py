@@ -5,21 +5,17 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details.interface import is_superseded
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.interface import condition_of_order
+from nanny_ops.control.holds import skips
+from nanny_ops.control.holds.interface import ChosenHolds, HeldNames, Suspects, held_suspects_of_teams
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import explanation, status_update
-from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
-from nanny_ops.control.patching.failure import (
-    failure_history,
-    held_suspects,
-    left_broken,
-    next_steps,
-    patch_story,
-    skips,
-)
-from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.patching import explanation
 from nanny_ops.control.reports import overdue, patched, results
 from nanny_ops.control.reports.ends import after_downgrade, after_tries
 from nanny_ops.control.reports.ends.after_tries import End
@@ -30,6 +26,7 @@ from nanny_ops.control.reports.target_item import NAMED, item_of, verdict_of
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list, next_run
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol import held_text, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.judge import MAX_NAMES
@@ -69,7 +66,7 @@ class Entry:
     troubles: list[ReportItem]
     #: What the next run holds back on it after a failure, or why that leaves it out.
     held_back: ReportItem | None
-    chosen: Held
+    chosen: HeldNames
     #: Its pending or unknown updates, unless the admin has held them all.
     pending: ReportItem | None
     #: Whether security updates are pending that neither its verdict nor the admin's holds account for.
@@ -159,7 +156,7 @@ def of_targets(
     for judged in targets:
         key = judged.target, judged.name
         row = status.get(key)
-        chosen = holds.of(row.guest_id or row.agent_id) if row else Held()
+        chosen = holds.of(row.guest_id or row.agent_id) if row else HeldNames()
         end = after_tries.of(tx, judged) or after_downgrade.of(tx, judged)
         spared = _left_for_others(tx, judged)
         verdict = _unexplained(verdict_of(judged), end, {*chosen.security, *(package.name for package in spared)})
@@ -255,7 +252,7 @@ def _unexplained(verdict: TargetVerdict, end: End | None, held: set[str]) -> Tar
 
 
 def _has_open_fixes(
-    tx: Tx, target: ReportTarget, row: UpkeepRow, chosen: Held, explained: set[str], now: datetime
+    tx: Tx, target: ReportTarget, row: UpkeepRow, chosen: HeldNames, explained: set[str], now: datetime
 ) -> bool:
     """Return whether security fixes are pending beyond those ``explained``, and wait for the admin."""
     pending = open_fixes(row, chosen)
@@ -301,7 +298,7 @@ def _suspects(tx: Tx, team_id: str, row: UpkeepRow | None) -> str:
         return ""
     versions = [
         (suspect.package, suspect.version)
-        for suspect in held_suspects.of_teams(tx, [team_id])
+        for suspect in held_suspects_of_teams(tx, [team_id])
         if any((target.target, target.name) == (row.target, row.name) for target in suspect.targets.values())
     ]
     return held_text.describe(versions) if versions else ""
@@ -312,7 +309,7 @@ def _says_next_step(tx: Tx, target: ReportTarget) -> bool:
     if verdict.breakage is None:
         return False
     patch = order_store.find(tx, target.order_id)
-    return patch is None or patch.kind != "patch" or not next_steps.is_superseded(tx, patch)
+    return patch is None or patch.kind != "patch" or not is_superseded(tx, patch)
 
 
 def _left_out(target: ReportTarget, by_plan: str, row: UpkeepRow | None) -> str:
@@ -322,7 +319,7 @@ def _left_out(target: ReportTarget, by_plan: str, row: UpkeepRow | None) -> str:
     return by_plan or (row.kept_by if row else "")
 
 
-def open_fixes(row: UpkeepRow, chosen: Held) -> int:
+def open_fixes(row: UpkeepRow, chosen: HeldNames) -> int:
     """Return the number of a target's pending security fixes that the admin has not held back."""
     return max(0, (row.security or 0) - len(chosen.security))
 
@@ -340,8 +337,8 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
         record = record.adding(installed=patched.packages([item]).listed())
     is_outdated = False
     if patch is not None and verdict.is_restored and verdict.breakage:
-        is_outdated = next_steps.is_superseded(tx, patch)
-        if not (is_outdated or left_broken.condition_of(tx, patch).may_be_broken):
+        is_outdated = is_superseded(tx, patch)
+        if not (is_outdated or condition_of_order(tx, patch).may_be_broken):
             record = record.replacing(status=patch_story.after_rollback(tx, patch))
     if item.result == Result.ROLLED_BACK and not is_outdated:
         record = record.adding(pending=patch_story.undone_fixes(item.security))
@@ -350,7 +347,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     return item_of(item, record.adding(note=explanation.lines(tx, item.order_id)))
 
 
-def _warnings(item: ReportTarget, chosen: Held, days: int, held: Collection[str]) -> Iterator[ReportItem]:
+def _warnings(item: ReportTarget, chosen: HeldNames, days: int, held: Collection[str]) -> Iterator[ReportItem]:
     """Yield an item for each warning; another item says why the packages ``held`` were skipped."""
     verdict = verdict_of(item)
     if verdict.level not in PASSED:
@@ -366,7 +363,7 @@ def _warnings(item: ReportTarget, chosen: Held, days: int, held: Collection[str]
         yield item_of(item, record)
 
 
-def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | None:
+def _pending(item: ReportTarget, row: UpkeepRow, chosen: HeldNames) -> ReportItem | None:
     pending, security = row.pending, open_fixes(row, chosen)
     if pending is None and item.result == Result.ROLLED_BACK:  # without a check, only its patch has seen the updates
         pending, security = len(item.security) + len(item.others), len(item.security)

@@ -8,8 +8,8 @@ import msgspec
 
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import client_store

@@ -18,8 +18,8 @@ from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.spec import ClientRound, PatchSpec
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import ClientRound, PatchSpec
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import transition, verification
 from nanny_ops.control.rollouts.clients import blame

@@ -1,8 +1,8 @@
 """The facts by which the next remedy for a broken guest is chosen."""
 
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target

@@ -5,7 +5,7 @@ from dataclasses import replace
 from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec, SnapshotLimits
+from nanny_ops.control.patch_records.spec import PatchSpec, SnapshotLimits
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.repair import choice

@@ -5,17 +5,17 @@ The functions return changed copies of a target, which ``transition`` writes.
 
 from dataclasses import replace
 
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.rollouts import repair_result, target_end, verification, version_limit
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.repeat import others, progress, snapshots
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.control.update_status.store.offered_store import Version
 from nanny_ops.protocol.logic import health, judge
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome

@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
+from nanny_ops.control.failures import condition, failure_history
+from nanny_ops.control.forecasts import estimate
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import estimate
-from nanny_ops.control.patching.failure import condition, failure_history
 from nanny_ops.control.rollouts import after_failure, verification, window
 from nanny_ops.control.rollouts.repeat import catch_up, progress, rest
 from nanny_ops.control.rollouts.state import ACTIVE, Run

@@ -2,12 +2,12 @@
 
 from dataclasses import replace
 
+from nanny_ops.control.failures import condition
+from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import condition
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.rollouts import retry, verification, window
 from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run

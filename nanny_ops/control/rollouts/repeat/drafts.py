@@ -3,15 +3,15 @@
 from dataclasses import replace
 
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.holds import withholding
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import withholding
-from nanny_ops.control.patching.spec import PatchSpec, SnapshotLimits
-from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patch_records.spec import PatchSpec, SnapshotLimits
 from nanny_ops.control.rollouts import after_failure, verification, version_limit
 from nanny_ops.control.rollouts.repeat import progress, rest
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import msgspec
 
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders

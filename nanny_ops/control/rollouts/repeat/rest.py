@@ -7,15 +7,15 @@ the other unsuspected updates.
 from collections.abc import Callable
 from typing import NamedTuple
 
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.interface import SuspectRanking
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.suspect_ranking import Ranking
-from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.rollouts import after_failure, verification
 from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.control.update_status.package import GONE
 
 
 class Rest(NamedTuple):
@@ -49,7 +49,7 @@ def of(run: Run, target: Target) -> Rest:
     return Rest(now, names - now, {name for name, _ in versions})
 
 
-def _suspected(ranking: Ranking, reversible: set[str]) -> set[str]:
+def _suspected(ranking: SuspectRanking, reversible: set[str]) -> set[str]:
     """Return the updates that may be the cause. A downgrade has not ended their failure, or could not be tried."""
     if not ranking.is_guess:
         return {name for name, _ in ranking.likeliest}

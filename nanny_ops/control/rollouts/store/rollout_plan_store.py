@@ -11,8 +11,8 @@ from nanny_ops.control.db.tables.core import agents, operations, packages
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.patching.store.package_store import LEFT_BY_MANAGER
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.update_status.store.package_store import LEFT_BY_MANAGER
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import PlannedPackage

@@ -21,7 +21,8 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.sent_body import Sent
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.control.patching import options, safeguards
+from nanny_ops.control.patch_records import options
+from nanny_ops.control.patching import safeguards
 from nanny_ops.control.schedules import calendar, omitted, own_window, schedule_service
 from nanny_ops.control.schedules import changes as schedule_changes
 from nanny_ops.control.schedules import preview as schedule_preview

@@ -17,7 +17,7 @@ from nanny_ops.client import Client
 from nanny_ops.control.accounts.store import audit_store, user_store
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.errors import Conflict, NannyError, NotFound, ValidationFailed
 from nanny_ops.protocol.prune import KeptSnapshot, Pruning
 from nanny_ops.protocol.text.clock import from_micros

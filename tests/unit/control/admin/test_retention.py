@@ -19,10 +19,10 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store, retention_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.patching import package
-from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status import package
 from nanny_ops.protocol.agents.enrollment import DeviceAuthStart
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.patch import PackageChange

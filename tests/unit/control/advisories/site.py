@@ -20,7 +20,7 @@ from nanny_ops.control.db.tables.advisory import exposures
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import package_set_store, patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
-from nanny_ops.control.patching import update_supply
+from nanny_ops.control.holds import update_supply
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.cve import CveFinding, CveRow, CveTarget
 from nanny_ops.protocol.installed import InstalledPackage

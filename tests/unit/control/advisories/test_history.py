@@ -16,9 +16,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.advisory import exposures
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching import hold_admin, status_update, update_supply
+from nanny_ops.control.holds import hold_admin, update_supply
 from nanny_ops.control.reports import closed_cves
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status import status_update
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.cve import CveAcceptanceRequest
 from nanny_ops.protocol.package_exception import ExceptionRequest

@@ -31,9 +31,10 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.installed import UNREAD
 from nanny_ops.control.fleet.store import kernel_set_store, patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
+from nanny_ops.control.holds import update_supply
 from nanny_ops.control.notifications import event_text
-from nanny_ops.control.patching import status_update, update_supply
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.cve import KERNEL_SCOPE
 from nanny_ops.protocol.installed import InstalledReport, KernelChangelog
 from nanny_ops.protocol.patch_report import PatchReport, System

@@ -14,7 +14,7 @@ from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.patching import scheduled_scan
+from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.version import MIN_AGENT, is_below_minimum, release_of
 from nanny_ops.protocol.patch_order import Hook, PatchOptions

@@ -7,10 +7,11 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
-from nanny_ops.control.patching import hold_admin, prune
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.prune import PruneSpec
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.snapshots import prune
+from nanny_ops.control.snapshots.prune import PruneSpec
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.application import OutsideData

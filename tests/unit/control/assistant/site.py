@@ -24,9 +24,9 @@ from nanny_ops.control.fleet import series, usage_summary
 from nanny_ops.control.fleet.rollup import SLOTS, day_number
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, usage_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.pve.inventory import InventoryReport
 from nanny_ops.protocol.supply import SupplyRequest

@@ -4,7 +4,7 @@ import pytest
 
 from nanny_ops.control.assistant import tool_calls
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
-from nanny_ops.control.patching.failure import story
+from nanny_ops.control.failure_details import story
 from nanny_ops.protocol.condition import Condition, Story
 from tests.unit.control.assistant.site import Site
 

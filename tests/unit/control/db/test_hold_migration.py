@@ -4,8 +4,8 @@ from alembic import command
 
 from nanny_ops.control.accounts import users
 from nanny_ops.control.db import schema
-from nanny_ops.control.patching.store import hold_store
-from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.holds.store import hold_store
+from nanny_ops.control.holds.store.hold_store import HeldPackage
 from tests.fakes.simulated_fleet import TEAM
 
 

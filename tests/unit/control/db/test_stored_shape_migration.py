@@ -10,11 +10,11 @@ from sqlalchemy import Text, cast, insert, select, text
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.failure_history import FailureHistory
+from nanny_ops.control.failures.store import failure_history_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.legacy import order as legacy_order
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.store import failure_history_store
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.legacy.test_order import operation, record
 from tests.unit.control.migrations.site import upgrade_from

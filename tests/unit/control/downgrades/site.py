@@ -5,9 +5,9 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.store.team_store import DEFAULT
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.orders import order_kind, parent
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import story
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage

@@ -10,21 +10,22 @@ import pytest
 from nanny_ops import __version__
 from nanny_ops.control.advisories import fixes
 from nanny_ops.control.agents.store import agent_store, policy_store
+from nanny_ops.control.downgrades import choices, steps, symptoms
 from nanny_ops.control.downgrades import plan as downgrade_plan
-from nanny_ops.control.downgrades import steps, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
+from nanny_ops.control.downgrades.search import planning
+from nanny_ops.control.failure_details import downgrade_offer
+from nanny_ops.control.failures import failure_history, recent_updates
+from nanny_ops.control.failures.version_table import VersionTable
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import hold
-from nanny_ops.control.patching.failure import failure_history, recent_updates, regressions
-from nanny_ops.control.patching.failure.version_table import VersionTable
-from nanny_ops.control.patching.store import offered_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.store import offered_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.patch import PatchRequest
@@ -66,9 +67,11 @@ class Guest:
         monkeypatch.setattr(Machine, "read", lambda *_: self.machine)
         monkeypatch.setattr(symptoms, "known", lambda *_: self.symptoms)
         monkeypatch.setattr(recent_updates, "inventory", lambda *_: self.installed)
-        monkeypatch.setattr(hold, "patterns_by_target", lambda *_: {("pve1", "lxc:100"): self.holds})
+        for user in (planning, downgrade_offer):
+            monkeypatch.setattr(user, "held_patterns_by_target", lambda *_: {("pve1", "lxc:100"): self.holds})
         monkeypatch.setattr(failure_history, "at", lambda *_: self._history())
-        monkeypatch.setattr(regressions, "open_at", lambda *_: [])
+        for user in (choices, planning, symptoms):
+            monkeypatch.setattr(user, "open_regressions_at", lambda *_: [])
         monkeypatch.setattr(order_store, "last_of_kind", lambda *_: [])
         monkeypatch.setattr(offered_store, "first_seen", lambda *_: {"app": {"3": NOW}})
         monkeypatch.setattr(fixes, "reopened", lambda *_: [])
@@ -85,7 +88,7 @@ class Guest:
         )
 
     def damage(self) -> None:
-        self.status.body[failure_history.KEY] = {"damage": {"order_id": "newer", "text": "It is down."}}
+        self.status.body[failure_history.FAILURE_HISTORY_KEY] = {"damage": {"order_id": "newer", "text": "It is down."}}
 
     def prepare(self, *packages: str, **fields: Any) -> downgrade_plan.Prepared:
         request = DowngradeRequest(agent_id="pve1", vmid=100, packages=list(packages), **fields)

@@ -14,9 +14,9 @@ from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.gate import store as gate_store
+from nanny_ops.control.holds import held_suspects
 from nanny_ops.control.notifications import event_text
-from nanny_ops.control.patching import announcement
-from nanny_ops.control.patching.failure import held_suspects
+from nanny_ops.control.update_status import announcement
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
@@ -29,7 +29,9 @@ ALL_NEW = {"acl": 2, "nginx": 2, "openssl": 2}
 
 
 def holds(node: Node) -> dict[str, str]:
-    return {one.package: one.charge for one in node.write(lambda tx: held_suspects.of_teams(tx, [DEFAULT]))}
+    return {
+        one.package: one.charge for one in node.write(lambda tx: held_suspects.held_suspects_of_teams(tx, [DEFAULT]))
+    }
 
 
 def messages(node: Node, kind: str) -> list[event_text.Text]:
@@ -74,7 +76,7 @@ def test_the_announcement_of_a_downgraded_fix_says_that_it_is_held(node: Node) -
     node.monday()
     node.downgrade("libssl3")
     node.check()
-    node.write(lambda tx: announcement.announce(tx, DEFAULT, node.now))
+    node.write(lambda tx: announcement.announce_waiting_fixes(tx, DEFAULT, node.now))
     (mail,) = messages(node, "security.waiting")
     assert mail.lines[-1] == "Held on web1, so the next run skips: libssl3 2, openssl 2"
 

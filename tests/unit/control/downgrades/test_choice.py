@@ -15,14 +15,14 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import steps
 from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.failures import recent_updates
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import recent_updates
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records import downgrade as patch_downgrade
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.update_status import status_update
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import Downgrade

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from nanny_ops.control.console import buttons
-from nanny_ops.control.patching.failure import downgrade_effect
+from nanny_ops.control.failures import downgrade_effect
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.downgrades.site import Node, Record

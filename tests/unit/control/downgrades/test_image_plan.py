@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from nanny_ops.control.applications.status import KEY, Known
-from nanny_ops.control.patching import image
+from nanny_ops.control.patch_records import image
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.application import Applications, ImageUpdate, OutsideData, Project, Service
 from nanny_ops.protocol.patch_report import PatchReport

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.downgrades import facts, symptoms
+from nanny_ops.control.downgrades import advance, facts, symptoms
 from nanny_ops.control.downgrades.kind import KIND
 from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.failures import failure_history, repair_check
 from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.store import wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import confirmation, failure_history, repair_check
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import stamp
@@ -38,7 +38,7 @@ def _writes(guest: Guest, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(order_service, "place_step", lambda tx, order, *_: change(tx, order))
     monkeypatch.setattr(repair_check, "with_probes", lambda _tx, _own, spec, _agent: spec)
     monkeypatch.setattr(repair_check, "record", lambda *_: False)
-    monkeypatch.setattr(confirmation, "confirm", lambda *_: None)
+    monkeypatch.setattr(advance, "confirm_faulty_updates", lambda *_: None)
     monkeypatch.setattr(facts, "of_failed_patch", lambda *_: ResultRecord())
     monkeypatch.setattr(lifecycle, "log_audit", lambda *_: None)
     monkeypatch.setattr(wakeup_store, "add", lambda *_: None)
@@ -128,7 +128,7 @@ def test_a_downgrade_confirms_an_update_only_if_it_is_the_only_one_and_a_symptom
     confirmed: list[Any],
 ) -> None:
     found = []
-    monkeypatch.setattr(confirmation, "confirm", lambda _tx, _place, _updates, keys, _now: found.append(keys))
+    monkeypatch.setattr(advance, "confirm_faulty_updates", lambda _tx, _place, _updates, keys, _now: found.append(keys))
     assert (follow(guest, "check", check, symptoms=["cart", "login"], on_trial=on_trial)[0], found) == (
         outcome,
         confirmed,

@@ -26,8 +26,8 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.patching import rollback
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.snapshots import rollback
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.text.clock import stamp

@@ -24,9 +24,10 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.notifications import message
-from nanny_ops.control.patching.failure import failure_history, story
 from nanny_ops.protocol import record_text, updater
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.condition import ConditionState

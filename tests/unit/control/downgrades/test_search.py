@@ -9,9 +9,9 @@ from prometheus_client.parser import text_string_to_metric_families
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.downgrades.search import driver, failures, trials
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.machine.trust.downgrade import STEP_MARK

@@ -12,7 +12,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.console import terms
-from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.failures import held_versions
 from nanny_ops.lab.demo import demo_tour
 from nanny_ops.protocol.regression import UNUSED
 from tests.support.typed_command import said, typed

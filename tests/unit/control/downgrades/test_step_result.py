@@ -11,10 +11,10 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, SearchProgress
 from nanny_ops.control.downgrades.steps import Drafts
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.holds import unpin
 from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import unpin
-from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.protocol.operation import Status
 from tests.support.console_site import Reporter
 from tests.unit.control.downgrades.site import WEB1, Node, Record
@@ -111,7 +111,7 @@ def test_another_patch_and_the_removal_of_pins_wait_for_the_end_of_a_search(sear
     node.write(lambda tx: failure_history.put(tx, machine.status, None))  # an admin releases the hold
     patch = node.http.post("/api/patches", json=WEB1 | {"mode": "apply"}).json()
     assert "A search for a faulty update is running" in node.begin(patch).text
-    assert node.write(lambda tx: unpin.remove_now(tx, DEFAULT, [machine.place], node.now)) == ""
+    assert node.write(lambda tx: unpin.remove_ended_pins(tx, DEFAULT, [machine.place], node.now)) == ""
     node.write(lambda tx: lifecycle.move(tx, order_store.find(tx, search.id), Status.CANCELLED, node.now))
     assert node.begin(patch).json()["proceed"]
-    assert node.write(lambda tx: unpin.remove_now(tx, DEFAULT, [machine.place], node.now))
+    assert node.write(lambda tx: unpin.remove_ended_pins(tx, DEFAULT, [machine.place], node.now))

@@ -6,8 +6,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.downgrades import symptoms
-from nanny_ops.control.patching.failure import regressions
-from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.failures.known_regression import KnownRegression
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.regression import Regression
 from nanny_ops.protocol.text.clock import EPOCH, stamp
@@ -124,6 +123,6 @@ def test_a_search_is_for_the_leading_failure_and_not_for_old_or_unrelated_failur
         known("POST /cart", "request", "web", 0),
         known("GET /cart", "request", "web", 0),
     ]
-    monkeypatch.setattr(regressions, "open_at", lambda *_: found)
+    monkeypatch.setattr(symptoms, "open_regressions_at", lambda *_: found)
     request = DowngradeRequest(agent_id="pve1", vmid=100, search=True)
     assert symptoms.keys(None, guest.machine, request) == ["GET /cart", "POST /cart", "fatal error"]

@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders import order_service
-from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.rollback import RollbackRequest
 from tests.unit.control.cluster_site import PERSON, TEAM

@@ -21,8 +21,8 @@ from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.findings import finding_service, tracking
 from nanny_ops.control.findings.tracking import SETTLE, Sighting
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store, snapshot_store, task_store
+from nanny_ops.control.holds.chosen_holds import ChosenHolds
 from nanny_ops.control.notifications import event_text, rule
-from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden

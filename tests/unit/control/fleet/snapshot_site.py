@@ -12,7 +12,7 @@ from nanny_ops.control.fleet.store import fact_store, inventory_store, snapshot_
 from nanny_ops.control.fleet.store.fact_store import Fact
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import snapshot_update
+from nanny_ops.control.snapshots import snapshot_update
 from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.pve.guest import Snapshot as Listed
 from nanny_ops.protocol.snapshot import SnapshotRow, description
@@ -62,7 +62,7 @@ class Site:
 
     def tell(self, operation: StoredOrder, report: PatchReport | None) -> None:
         """Take a report of an operation."""
-        self.write(lambda tx: snapshot_update.remember(tx, operation, report, self.now))
+        self.write(lambda tx: snapshot_update.remember_snapshots(tx, operation, report, self.now))
 
     def operation(self, key: str) -> StoredOrder:
         """Return an operation of any kind."""

@@ -22,7 +22,7 @@ from nanny_ops.protocol.text.clock import stamp
 from tests.support import released_requests, run_tasks
 from tests.support.operator_client import EMAIL, PASSWORD, submit
 from tests.unit.control.fleet.site import Real, Site
-from tests.unit.control.patching.test_recovery import COMMON, RECORDS
+from tests.unit.control.orders.test_recovery import COMMON, RECORDS
 
 HOUR, DAY = 3600, 86_400
 #: The fixture ``fleet`` takes every caller of an agent's route for one agent; here their tokens count.

@@ -11,7 +11,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.agents.agent import summary
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.control.patching import rollback
+from nanny_ops.control.snapshots import rollback
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
 from nanny_ops.protocol.text.clock import stamp

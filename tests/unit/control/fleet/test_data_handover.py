@@ -17,7 +17,7 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.task_store import Task
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import package, status_update
+from nanny_ops.control.update_status import package, status_update
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.clock import EPOCH, SECOND, from_seconds
 from nanny_ops.protocol.views.upkeep import UpkeepRow

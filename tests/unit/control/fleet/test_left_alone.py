@@ -15,9 +15,9 @@ from nanny_ops.control.fleet import left_alone, patch_metrics, patch_status, sel
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.orders import order_service
-from nanny_ops.control.patching import scheduled_scan
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.errors import NoScriptForTarget
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.selection import Select

@@ -14,8 +14,9 @@ from nanny_ops.control.fleet import fleet, patch_status
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import kept_back, package, status_update
-from nanny_ops.control.patching.store.package_store import PackageFilter
+from nanny_ops.control.patching import kept_back
+from nanny_ops.control.update_status import package, status_update
+from nanny_ops.control.update_status.store.package_store import PackageFilter
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Caution, PatchReport, RemainingPackage, System

@@ -10,7 +10,7 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.update_status.store import package_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.selection import Select

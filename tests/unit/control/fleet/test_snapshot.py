@@ -10,9 +10,9 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import inventory_store, snapshot_store
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import patch_record
-from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.pve.inventory import Fact

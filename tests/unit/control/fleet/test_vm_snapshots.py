@@ -13,7 +13,7 @@ from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import fact_store, inventory_store
 from nanny_ops.control.notifications import event_text, rule
-from nanny_ops.control.patching import prune
+from nanny_ops.control.snapshots import prune
 from nanny_ops.protocol.pve.guest import Snapshot as Listed
 from nanny_ops.protocol.snapshot import description
 from tests.unit.control.cluster_site import TEAM

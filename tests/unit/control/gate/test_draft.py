@@ -15,11 +15,11 @@ from nanny_ops.control.fleet.store.evidence_store import APPLIANCE
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.gate import kind as gate_kind
 from nanny_ops.control.gate.kind import KIND
+from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import hold_admin
-from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.update_status.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.protocol.agents.dialect import NANNYAGENT
 from nanny_ops.protocol.agents.policy import PolicyReport
@@ -29,7 +29,7 @@ from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, TEAM
 from tests.support import careful
 from tests.unit.control.gate.site import Site
-from tests.unit.control.patching.test_backup_storage import storage
+from tests.unit.control.snapshots.test_backup_storage import storage
 
 pytestmark = pytest.mark.safeguard
 

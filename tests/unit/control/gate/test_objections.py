@@ -9,6 +9,8 @@ import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failures.failure_history import MAX_FAILURES, FailureHistory
+from nanny_ops.control.failures.target_damage import Damage
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate import earlier_failures
@@ -17,8 +19,6 @@ from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.gate.rules import Rule
 from nanny_ops.control.gate.store import REPAIR
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES, FailureHistory
-from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.gate.site import Site

@@ -12,7 +12,7 @@ from nanny_ops.control.dependencies import links
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.gate.rules import TABLE, Rule
-from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.holds import hold_admin
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.dependency import Connection

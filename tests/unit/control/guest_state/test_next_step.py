@@ -7,8 +7,9 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.fleet import status
 from nanny_ops.cli.operator.patching import order
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching.failure import failure_history, story
 from tests.fakes.simulated_fleet import TEAM
 from tests.fakes.troubled_fleet import LOG_LINE, TroubledFleet
 from tests.unit.control.activity.test_repairs import said

@@ -12,12 +12,12 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guest_state import seen
+from nanny_ops.control.holds import update_supply
 from nanny_ops.control.orders import order_service
-from nanny_ops.control.patching import update_supply
-from nanny_ops.control.patching.failure import story
 from nanny_ops.protocol.reboot import RebootRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import TEAM

@@ -12,12 +12,12 @@ from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store, selection_store, snapshot_store
 from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.guests import succession
+from nanny_ops.control.holds import hold_admin
+from nanny_ops.control.holds.store import hold_store
 from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.orders import relocation
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import hold_admin
-from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store

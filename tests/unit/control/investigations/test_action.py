@@ -15,7 +15,7 @@ from nanny_ops.control.accounts.sessions import as_person
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders import order_service, parent
-from nanny_ops.control.patching import backup_storage
+from nanny_ops.control.snapshots import backup_storage
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.investigation import ProposedAction
 from tests.fakes.model import machine_output

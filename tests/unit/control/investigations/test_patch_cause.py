@@ -4,10 +4,10 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.investigations import patch_cause, trigger
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
 from tests.fakes.simulated_fleet import TEAM
 from tests.fakes.troubled_fleet import TroubledFleet

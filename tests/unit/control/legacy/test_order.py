@@ -18,7 +18,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.order_kind import record_of as record
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import options
+from nanny_ops.control.patch_records import options
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.dialect import NANNYAGENT

@@ -15,9 +15,9 @@ from nanny_ops.cli.terminal import losses
 from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.schema import METADATA
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses import store as loss_store
-from nanny_ops.control.patching.failure import story
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import NotFound, Unavailable
 from nanny_ops.protocol.condition import Condition

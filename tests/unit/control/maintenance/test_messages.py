@@ -5,10 +5,10 @@ import pytest
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.known_regression import KnownRegression
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.notifications import event_text
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.reports.results import Result

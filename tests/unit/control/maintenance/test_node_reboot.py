@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.maintenance import reboot_dry_run
 from nanny_ops.control.orders import order_kind, order_service
-from nanny_ops.control.patching import reboot_overrun
+from nanny_ops.control.reboots import reboot_overrun
 from nanny_ops.errors import Conflict, ProxmoxError
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.machine.drain import reboot_check
@@ -104,7 +104,7 @@ def test_an_unattended_reboot_waits_its_turn_whatever_the_inventory_knows(site: 
 
 def overdue_after(site: Site, seconds: int) -> bool:
     site.run(seconds)
-    site.database.write_now(lambda tx: reboot_overrun.announce(tx, site.now))
+    site.database.write_now(lambda tx: reboot_overrun.announce_overdue_reboots(tx, site.now))
     first = next(job.order for job in site.jobs if job.kind == "reboot")
     return "did not come back" in site.database.read_now(lambda tx: order_service.get(tx, PERSON, first.id)).reason
 

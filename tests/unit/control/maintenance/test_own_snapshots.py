@@ -14,15 +14,15 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
 from nanny_ops.control.db.tables.account import runtime_settings
 from nanny_ops.control.db.tables.rollout import rollout_targets
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.known_regression import KnownRegression
+from nanny_ops.control.failures.target_damage import Damage
 from nanny_ops.control.fleet.store import patch_status_store, snapshot_store, storage_store
 from nanny_ops.control.maintenance import own_snapshots
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.known_regression import KnownRegression
-from nanny_ops.control.patching.failure.target_damage import Damage
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.schedules import preview as schedule_preview

@@ -8,14 +8,14 @@ import msgspec
 import pytest
 
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.target_damage import Damage
 from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.maintenance import guest, member, step
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.drain import DrainGuest, Gate, Votes
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 from tests.unit.control.cluster_site import TEAM

@@ -7,7 +7,7 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.gate.kind import REBOOT as REBOOTS
 from nanny_ops.control.maintenance import trial
-from nanny_ops.control.patching import kernel
+from nanny_ops.control.reboots import kernel
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.protocol import kernel_trial

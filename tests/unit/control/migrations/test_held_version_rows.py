@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.holds import release as suspect_release
+from nanny_ops.control.holds.suspects import Suspects
 from nanny_ops.control.losses import copies
 from nanny_ops.control.losses import store as loss_store
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure import release as suspect_release
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.support import secret_box
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.migrations.site import upgrade_from

@@ -13,9 +13,10 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.schedule import schedules
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.holds import skips
 from nanny_ops.control.migrations import steps as migration_steps
-from nanny_ops.control.patching.failure import skips, story
 from tests.unit.control.db.test_released_data import data_of
 
 pytestmark = pytest.mark.safeguard

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from nanny_ops.control.patching.chosen_holds import Held
+from nanny_ops.control.holds.chosen_holds import HeldNames
 from nanny_ops.control.reports.ends import entry as report_entry
 from nanny_ops.protocol.report import ReportTarget
 from nanny_ops.protocol.verdict import TargetVerdict
@@ -30,5 +30,5 @@ def test_the_numbers_from_before_count_only_if_nothing_was_changed() -> None:
     verdict = TargetVerdict(level="unknown", changed=None)
     cut_off = ReportTarget(name="web", target="lxc:100", node="pve1", result="failed", verdict=verdict)
     unchanged = replace(cut_off, verdict=replace(verdict, changed=False))
-    assert report_entry._pending(cut_off, ROW, Held()).status == "unknown"
-    assert report_entry._pending(unchanged, ROW, Held()).status == "security updates"
+    assert report_entry._pending(cut_off, ROW, HeldNames()).status == "unknown"
+    assert report_entry._pending(unchanged, ROW, HeldNames()).status == "security updates"

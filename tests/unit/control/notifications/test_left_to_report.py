@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.patching import announcement
+from nanny_ops.control.update_status import announcement
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.notifications.conftest import Site
@@ -39,7 +39,7 @@ def find_fix(fleet: PackagedFleet) -> None:
 
 def warned_of(site: Site, fleet: PackagedFleet) -> list[list[str]]:
     """Announce the fixes, and return the guests that each warning names."""
-    site.database.write_now(lambda tx: announcement.announce(tx, TEAM, fleet.now))
+    site.database.write_now(lambda tx: announcement.announce_waiting_fixes(tx, TEAM, fleet.now))
     return [[name for name in fleet.guests if name in one["body"]] for one in sent(site, fleet, "security.waiting")]
 
 

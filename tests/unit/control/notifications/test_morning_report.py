@@ -20,11 +20,12 @@ from nanny_ops.control.findings import tracking
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.guest_state import seen
+from nanny_ops.control.holds import hold_admin, update_supply
+from nanny_ops.control.holds.store import hold_store
 from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.control.patching import announcement, hold_admin, update_supply
-from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status import announcement
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import SavedEvidence, Watch
@@ -97,7 +98,7 @@ def prepare(site: Site, size: int = 7) -> Fleet:
 def night(site: Site, fleet: Fleet, *, awaits_report: bool = True) -> list[dict[str, Any]]:
     """Play a check and a night; return all mails of the night."""
     fleet.check()
-    site.database.write_now(lambda tx: announcement.announce(tx, TEAM, fleet.now))
+    site.database.write_now(lambda tx: announcement.announce_waiting_fixes(tx, TEAM, fleet.now))
     site.now = fleet.now
     site.add(rules=MAIL_RULES)
     site.change(type="apprise", awaits_report=awaits_report)
@@ -237,7 +238,7 @@ def held_fleet(site: Site) -> Fleet:
     site.add(rules=["failures"])
     site.change(type="apprise")
     fleet.check()
-    site.database.write_now(lambda tx: announcement.announce(tx, TEAM, fleet.now))
+    site.database.write_now(lambda tx: announcement.announce_waiting_fixes(tx, TEAM, fleet.now))
     fleet.run(6 * HOUR)
     fleet.run(0)
     return fleet
@@ -270,7 +271,7 @@ def test_the_security_fix_of_an_excluded_guest_is_a_problem_once_it_is_overdue(s
 def test_a_security_fix_is_a_problem_again_as_soon_as_its_hold_has_ended(site: Site) -> None:
     fleet = held_fleet(site)
     (hold,) = fleet.database.read_now(lambda tx: hold_store.active(tx, TEAM, fleet.now))
-    fleet.call(hold_admin.remove, hold.id)
+    fleet.call(hold_admin.remove_hold, hold.id)
     assert status(fleet)[0].startswith("Security updates for 1 guest")
 
 
@@ -292,7 +293,7 @@ def test_an_update_that_only_waits_for_a_hold_raises_no_alarm_while_that_lasts(s
     site.add(rules=["failures"])
     site.change(type="apprise")
     fleet.check()
-    site.database.write_now(lambda tx: announcement.announce(tx, TEAM, fleet.now))
+    site.database.write_now(lambda tx: announcement.announce_waiting_fixes(tx, TEAM, fleet.now))
     fleet.run(6 * HOUR)
     fleet.run(0)
     assert fleet.guests["db1"].has[waiting] == 1
@@ -302,7 +303,7 @@ def test_an_update_that_only_waits_for_a_hold_raises_no_alarm_while_that_lasts(s
     assert "Nothing needs attention in this run." in fleet.morning_report()
     is_fix = waiting.startswith("lib")
     assert (waiting in held_for_cves(fleet, "lxc:100")) == is_fix
-    fleet.call(hold_admin.remove, hold.id)
+    fleet.call(hold_admin.remove_hold, hold.id)
     assert bool(status(fleet)) == is_fix
     assert held_for_cves(fleet, "lxc:100") == {}
 

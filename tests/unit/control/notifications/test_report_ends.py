@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.failure_details import patch_story
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import patch_story
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol import record_text
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata

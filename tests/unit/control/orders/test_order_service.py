@@ -17,7 +17,7 @@ from nanny_ops.protocol.reboot import RebootRequest, RebootResult
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control import cluster_site
 from tests.unit.control.cluster_site import PERSON, TEAM
-from tests.unit.control.patching.test_hold import AGENT
+from tests.unit.control.holds.test_hold import AGENT
 
 pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 VIEWER = replace(PERSON, roles={TEAM: "viewer"})

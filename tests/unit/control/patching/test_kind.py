@@ -17,8 +17,8 @@ from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.patch import PatchRequest

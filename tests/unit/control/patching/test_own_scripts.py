@@ -15,7 +15,7 @@ from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.patch import ScriptUpload
 from tests.fakes.simulated_fleet import PERSON, TEAM
-from tests.unit.control.patching.test_forecast import planned, tell
+from tests.unit.control.forecasts.test_forecast import planned, tell
 from tests.unit.control.schedules.site import ScheduledFleet
 
 OLDER = {"apt": "1" * 64}

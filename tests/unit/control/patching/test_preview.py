@@ -7,9 +7,10 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import hold_admin, result
 from nanny_ops.control.patching import kind as patch_kind
+from nanny_ops.control.patching import result
 from nanny_ops.control.patching.preview import find_differences
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.scripts import scripts
@@ -19,7 +20,7 @@ from nanny_ops.protocol.patch import Difference, PackageChange, PatchOperation, 
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 from tests.unit.control import cluster_site
 from tests.unit.control.cluster_site import PERSON
-from tests.unit.control.patching.test_hold import AGENT, begins, placed, row
+from tests.unit.control.holds.test_hold import AGENT, begins, placed, row
 
 SQLITE = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 NGINX = PackageChange(name="nginx", old_version="1", version="2")

@@ -14,8 +14,8 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.patching import result
-from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import OperationMismatch
 from nanny_ops.protocol import patch_report
 from nanny_ops.protocol.operation import GOOD, MOVES, Outcome, Status

@@ -7,12 +7,12 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.reports import release_upgrades
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.schedules.store.schedule_run_store import Run

@@ -10,7 +10,7 @@ import pytest
 
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Progress, Target

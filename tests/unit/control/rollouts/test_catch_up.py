@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.target_damage import Damage
-from nanny_ops.control.patching.failure.version_table import VersionTable
+from nanny_ops.control.failures.failure_history import FailureHistory
+from nanny_ops.control.failures.target_damage import Damage
+from nanny_ops.control.failures.version_table import VersionTable
 from nanny_ops.control.rollouts import verification, window
 from nanny_ops.control.rollouts.repeat import catch_up
 from nanny_ops.control.rollouts.store import rollout_store

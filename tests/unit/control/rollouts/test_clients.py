@@ -10,9 +10,9 @@ import pytest
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import server_work, store
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientCheck, ClientResult, Connection
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.patch_report import Protection, ServiceChange, Watch

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.orders import order_kind
-from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts import follow_up
 from nanny_ops.control.rollouts.repair import choice
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.patching import carried_baseline
+from nanny_ops.control.failures import carried_baseline
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.protocol.patch_report import Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
@@ -190,7 +190,9 @@ def test_only_the_recheck_of_a_policy_that_undoes_losses_may_restart(sim: Simula
     sim.start(**TERMS | {"policy": WATCHED | {"undo_losses": undo_losses}})
     sim.run()
     assert (
-        sim.database.read_now(lambda tx: carried_baseline.for_check(tx, sim.jobs[-1].order, sim.now)).may_remedy
+        sim.database.read_now(
+            lambda tx: carried_baseline.baseline_for_check(tx, sim.jobs[-1].order, sim.now)
+        ).may_remedy
         is undo_losses
     )
 
@@ -211,6 +213,6 @@ def test_a_recheck_that_begins_after_its_window_restarts_nothing(sim: SimulatedF
     sim.run()
     last = sim.jobs[-1]
     found = sim.database.read_now(
-        lambda tx: [carried_baseline.for_check(tx, last.order, at) for at in (last.start, end)]
+        lambda tx: [carried_baseline.baseline_for_check(tx, last.order, at) for at in (last.start, end)]
     )
     assert [one.may_remedy for one in found] == [True, False]

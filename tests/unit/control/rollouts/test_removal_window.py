@@ -10,9 +10,9 @@ from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.control.patching import prune
 from nanny_ops.control.rollouts import removal_window
 from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.snapshots import prune
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.unit.control.cluster_site import PERSON, TEAM

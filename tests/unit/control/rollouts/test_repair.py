@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.failure_details import story
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.patching.failure import story
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.rollout import RolloutTarget
 from nanny_ops.protocol.text.clock import SECOND, stamp

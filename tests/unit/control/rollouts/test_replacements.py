@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.patching.failure.downgrade_offer import reinstall_action
+from nanny_ops.control.failure_details.downgrade_offer import reinstall_action
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.patch_report import Caution, RemainingPackage
 from nanny_ops.protocol.report import as_text

@@ -8,14 +8,14 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import storage_store
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support import careful
 from tests.unit.control.cluster_site import TEAM
-from tests.unit.control.patching.test_backup_storage import storage
 from tests.unit.control.rollouts.site import GUESTS
+from tests.unit.control.snapshots.test_backup_storage import storage
 
 NODES = ("pve1", "pve2", "pve3")
 PROBED = {"mode": "apply", "probes": [{"kind": "tcp", "port": 80}]}

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.rollouts import target_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from tests.unit.control.rollouts.stored_run import Orders, target

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata

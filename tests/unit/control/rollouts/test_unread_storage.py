@@ -9,8 +9,8 @@ from nanny_ops.control.patching.kind import KIND
 from nanny_ops.protocol.patch_order import ANY_STORAGE
 from nanny_ops.protocol.pve.node import RemoteStorage
 from tests.fakes.simulated_fleet import SimulatedFleet
-from tests.unit.control.patching.test_backup_storage import storage
 from tests.unit.control.rollouts.test_name_server import plan
+from tests.unit.control.snapshots.test_backup_storage import storage
 
 pytestmark = pytest.mark.safeguard
 NAS = asdict(RemoteStorage(name="nasbak", server="192.0.2.90", addresses=["192.0.2.90"], takes_backups=True))

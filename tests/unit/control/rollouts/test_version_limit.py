@@ -7,8 +7,8 @@ import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.holds import hold_proposal
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import version_limit
 from nanny_ops.control.rollouts.state import Run
@@ -174,7 +174,7 @@ def test_the_next_target_with_updates_replaces_an_idle_canary(site: Site) -> Non
     assert (site.sim.get(key).state, site.sim.begun()) == ("halted", ["test", "web2"])
     assert site.sim.targets(key)["test"].reason == "The canary had nothing to install, so web2 became the canary."
 
-    (proposal,) = site.sim.database.read_now(lambda tx: hold_proposal.find(tx, [TEAM], site.sim.now))
+    (proposal,) = site.sim.database.read_now(lambda tx: hold_proposal.find_proposed_holds(tx, [TEAM], site.sim.now))
     assert proposal.command == "nanny-ops hold add tls --reason '2 was rolled back on web2' --days 7"
     spared = [target.name for ring in site.plan().rings for target in ring.targets if target.held_back]
     assert (proposal.waiting, spared) == (3, ["web2", "db", "mail", "wiki"])

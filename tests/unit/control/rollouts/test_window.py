@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import estimate
+from nanny_ops.control.forecasts import estimate
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.window import WindowRequest

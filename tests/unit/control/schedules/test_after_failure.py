@@ -10,13 +10,13 @@ from datetime import datetime, timedelta
 import pytest
 
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.failures.failure_history import MAX_FAILURES
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.patching.failure import hold_proposal
-from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES
-from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.holds import hold_proposal
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules import view as schedule_view
+from nanny_ops.control.update_status.store import package_store
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
 from tests.support import careful
@@ -44,7 +44,10 @@ def described(fleet: PackagedFleet) -> str:
 
 
 def commands(fleet: PackagedFleet) -> list[str]:
-    return [item.command for item in fleet.database.read_now(lambda tx: hold_proposal.find(tx, [TEAM], fleet.now))]
+    return [
+        item.command
+        for item in fleet.database.read_now(lambda tx: hold_proposal.find_proposed_holds(tx, [TEAM], fleet.now))
+    ]
 
 
 def test_a_canary_that_its_own_package_breaks_delays_no_other_guest(fleet: PackagedFleet) -> None:

@@ -20,13 +20,13 @@ from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures.failure_history import MAX_FAILURES, FailureHistory
+from nanny_ops.control.failures.version_table import Failure, VersionTable
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES, FailureHistory
-from nanny_ops.control.patching.failure.version_table import Failure, VersionTable
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.errors import NotFound

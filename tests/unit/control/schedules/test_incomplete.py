@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.application import ImageUpdate
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import Interrupted, PatchReport, ProbeResult, Watch

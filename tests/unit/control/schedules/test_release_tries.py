@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.orders.order_kind import record_of
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.application import Applications, ImageUpdate, Project, Service
 from nanny_ops.protocol.patch import PatchRecord, ResultMetadata
 from nanny_ops.protocol.patch_report import Suspect

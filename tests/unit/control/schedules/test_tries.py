@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import prune
+from nanny_ops.control.snapshots import prune
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import Watch

@@ -7,9 +7,10 @@ from functools import partial
 import pytest
 
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.failure_details import story
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching.failure import failure_history, story
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata

@@ -6,7 +6,7 @@ from collections import Counter
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.patching.failure.failure_history import MAX_FAILURES
+from nanny_ops.control.failures.failure_history import MAX_FAILURES
 from tests.fakes.packaged_fleet import PackagedFleet
 
 BASE = ["libc6", "libssl", "libxml", "tzdata"]

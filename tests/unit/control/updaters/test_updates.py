@@ -7,12 +7,13 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
+from nanny_ops.control.failures import failure_history, undone_patch
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.patching import hold_admin, updater
-from nanny_ops.control.patching.failure import failure_history, undone_patch, withholding
-from nanny_ops.control.patching.failure import release as suspect_release
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.holds import hold_admin, withholding
+from nanny_ops.control.holds import release as suspect_release
+from nanny_ops.control.patch_records import updater
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.updaters import status as application_status
@@ -291,7 +292,7 @@ def test_an_ordered_rollback_shows_the_old_version_before_any_check(site: Site) 
     site.patch()
     site.wait(0)
     by_admin = replace(next(job.order for job in site.sim.jobs if job.machine.name == "db"), parent_id=None)
-    site.sim.database.write_now(lambda tx: undone_patch.after_rollback(tx, by_admin, EPOCH, site.sim.now))
+    site.sim.database.write_now(lambda tx: undone_patch.hold_rolled_back_versions(tx, by_admin, EPOCH, site.sim.now))
     assert [item.describe() for item in site.upkeep()["db"].applications] == ["notes 1.0 (1.1 was rolled back)"]
 
 

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport

@@ -21,7 +21,7 @@ from tests.support.console_site import Reporter
 from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
 from tests.unit.control.cluster_site import TEAM, guest
-from tests.unit.control.patching.test_backup_storage import storage
+from tests.unit.control.snapshots.test_backup_storage import storage
 
 Run = Callable[[str], Result]
 ADDED = """\

@@ -17,7 +17,7 @@ from nanny_ops.cli.operator.server.db import app
 from nanny_ops.cli.operator.server.recovery import kept_file
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.app import open_database
-from nanny_ops.control.patching.store import hold_store
+from nanny_ops.control.holds.store import hold_store
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError

@@ -5,8 +5,8 @@ from datetime import datetime
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.observation import regressions
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import regressions
 from nanny_ops.protocol.regression import Regression, RegressionCheck
 from tests.support.console_site import Reporter
 from tests.support.operator_client import place_patch

@@ -4,7 +4,7 @@ from nanny_ops.control.advisories import metrics as cve_metrics
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Delivery, Refresher
-from nanny_ops.control.patching import update_supply
+from nanny_ops.control.holds import update_supply
 from tests.fakes import advisory_feeds as feeds
 from tests.unit.control.advisories.site import OPERATOR, A, B, package, put_packages
 from tests.unit.control.assistant.site import Site

@@ -2,7 +2,7 @@ from datetime import timedelta
 
 from nanny_ops.control.db.tables.core import packages
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.patching.store import hold_store
+from nanny_ops.control.holds.store import hold_store
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.unit.control.assistant.site import TEAM, Site
 

@@ -15,9 +15,10 @@ from nanny_ops.control.fleet.pages.guest import columns_of
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.guest_state import nights
-from nanny_ops.control.patching.store import package_store, patch_store
-from nanny_ops.control.patching.store.package_store import Package
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status.store import package_store
+from nanny_ops.control.update_status.store.package_store import Package
 from nanny_ops.protocol.exclusion import TAG
 from tests.unit.control.cluster_site import PERSON, TEAM, build, guest
 from tests.unit.control.cost import cost_of

@@ -10,7 +10,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.agents.policy import PolicyReport
 from tests.support import run_tasks
 from tests.support.console_site import Reporter

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.failures.target_damage import Damage
 from nanny_ops.machine.procedure.health import abilities
 from nanny_ops.machine.procedure.health.sample import Look
 from nanny_ops.protocol.verdict import TargetVerdict

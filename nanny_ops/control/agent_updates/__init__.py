@@ -1,0 +1,4 @@
+"""The task that updates an agent.
+
+Other packages import none of its modules.
+"""

@@ -1,1 +1,0 @@
-"""What follows a failed patch: the versions that are suspected and held back, the repair, and the next steps."""

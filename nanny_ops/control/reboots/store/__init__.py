@@ -1,0 +1,1 @@
+"""The SQL of :mod:`nanny_ops.control.reboots`."""

@@ -1,0 +1,1 @@
+"""The SQL of :mod:`nanny_ops.control.update_status`."""
