@@ -14,7 +14,7 @@ import pytest
 
 from nanny_ops.machine.procedure.health import difference, fetching, path_fetching
 from nanny_ops.machine.procedure.health.judgement import Judgement
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.targets.target import MAX_ARGUMENTS
@@ -64,11 +64,11 @@ class Guest:
         lines = (self.root / "var/log/nginx/access.log").read_text().splitlines()
         return {line.split()[6] for line in lines if "nanny-ops" in line}
 
-    def before(self) -> Look:
+    def before(self) -> Sample:
         look = fetching.first(self._context(), self._read())
         return replace(look, paths=path_fetching.first(self._context(), look))
 
-    def now(self, before: Look) -> Look:
+    def now(self, before: Sample) -> Sample:
         look = fetching.again(self._context(), Course(before), self._read(), is_carried=False)
         return replace(look, paths=path_fetching.again(self._context(), before, look))
 
@@ -76,9 +76,9 @@ class Guest:
         job = SimpleNamespace(vmid=100 if self.kind == "qemu" else None, guest=self.kind)
         return SimpleNamespace(job=job, target=self)
 
-    def _read(self) -> Look:
+    def _read(self) -> Sample:
         rows = [f"listener\t{self.port}\t{self.port}\t00000000\t7\tnginx\tnginx.service", f"says\t7\t{self.port}\thttp"]
-        return Look(profile_rows=[f"port tcp/{self.port} 0.0.0.0 nginx nginx.service", "end a"], rows=rows)
+        return Sample(profile_rows=[f"port tcp/{self.port} 0.0.0.0 nginx nginx.service", "end a"], rows=rows)
 
 
 @pytest.fixture
@@ -102,7 +102,7 @@ def guest(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Guest]:
             process.kill()
 
 
-def paths(look: Look) -> list[str]:
+def paths(look: Sample) -> list[str]:
     return ["/" + url.split("/", 3)[3] for url in look.paths]
 
 

@@ -10,7 +10,7 @@ import pytest
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health import difference, sample
 from nanny_ops.machine.procedure.health.network_reading import Peer
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.protocol.dependency import Connection
 
 pytestmark = pytest.mark.lxc
@@ -37,7 +37,7 @@ while True:
 read -r _ </run/ready
 """
 CLIENT = "bash -c 'exec 3<>/dev/tcp/192.0.2.53/5432; echo >/run/ready; exec sleep 60' & read -r _ </run/ready"
-Play = Callable[[str], list[Look]]
+Play = Callable[[str], list[Sample]]
 
 
 @pytest.fixture(params=["/usr/bin", "/run/bin"], ids=["debian", "busybox"])
@@ -49,12 +49,12 @@ def play(request: pytest.FixtureRequest) -> Play:
         for name, query in queries.items()
     ]
 
-    def run(lines: str) -> list[Look]:
+    def run(lines: str) -> list[Sample]:
         spaces = ["unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"]
         script = "\n".join([SETUP, *functions, lines])
         done = subprocess.run([*spaces, "sh", "-ec", script], capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done.stderr
-        return [Look(profile_rows=[], rows=part.splitlines()) for part in done.stdout.split("=\n")[:-1]]
+        return [Sample(profile_rows=[], rows=part.splitlines()) for part in done.stdout.split("=\n")[:-1]]
 
     return run
 

@@ -11,7 +11,7 @@ from threading import Thread
 import pytest
 
 from nanny_ops.machine.procedure import probe_checks, shell
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.target_query import QueryResult
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.probe import CHECKS_FOLDER, Probe
@@ -43,7 +43,7 @@ def results(folder: Path, its_shell: list[str], *options: str) -> dict[str, tupl
     done = run([*its_shell, *arguments], timeout=TIME_LIMIT, env={"PATH": path_for(its_shell)})
     *rows, last = done.stdout.decode().splitlines()
     assert last == "end"
-    return Look(profile_rows=[], rows=rows).plugins
+    return Sample(profile_rows=[], rows=rows).plugins
 
 
 @pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])

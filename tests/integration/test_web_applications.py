@@ -12,7 +12,7 @@ import pytest
 
 from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health import difference, fetching
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.targets.target import MAX_ARGUMENTS
@@ -80,10 +80,10 @@ class Guest:
         for name, text in answers.items():
             (self.folder / name).write_text(text)
 
-    def before(self) -> Look:
+    def before(self) -> Sample:
         return fetching.first(self._context(), self._read())
 
-    def findings(self, before: Look) -> list[str]:
+    def findings(self, before: Sample) -> list[str]:
         course = Course(before)
         now = fetching.again(self._context(), course, self._read(), is_carried=False)
         course.add(now, 0)
@@ -93,7 +93,7 @@ class Guest:
         vmid = 100 if self.kind == "qemu" else None
         return SimpleNamespace(job=SimpleNamespace(vmid=vmid, guest=self.kind), target=self)
 
-    def _read(self) -> Look:
+    def _read(self) -> Sample:
         query = shell.query("listeners", seconds=int(TIME_LIMIT), max_output=14_000)
         (answer,) = target_query.run_queries(self, [query])
         own = tuple(f"listener\t{port}\t" for port in self.ports)
@@ -102,7 +102,7 @@ class Guest:
         # A high port on loopback would pass for a private one.
         rows = [row.replace("0100007F", "00000000") for row in rows]
         ports = [f"port tcp/{port} 127.0.0.1 python3 app.service" for port in self.ports]
-        return Look(profile_rows=[*ports, "end a"], rows=rows)
+        return Sample(profile_rows=[*ports, "end a"], rows=rows)
 
 
 @pytest.fixture
@@ -216,6 +216,6 @@ def test_the_sites_and_upstreams_of_a_proxy_are_read(program: str, tmp_path: Pat
     script += 'cd /proc; pid=$$ arguments="-c $1 -f $1 --configFile=$1"; print_sites "$2"'
     argv = ["sh", "-c", script, "sh", str(tmp_path / "main"), program]
     rows = run(argv, timeout=TIME_LIMIT, env={"PATH": "/usr/bin:/bin", "LC_ALL": "C"}).stdout.decode().splitlines()
-    assert sorted(site.name for site in Look(profile_rows=[], rows=rows).sites) == ["a.test", "b.test"]
+    assert sorted(site.name for site in Sample(profile_rows=[], rows=rows).sites) == ["a.test", "b.test"]
     assert [row for row in rows if row.startswith("upstream")] == ["upstream\t3000"]
     assert "web\tremote" not in rows

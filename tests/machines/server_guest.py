@@ -14,7 +14,7 @@ from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import difference, sample
 from nanny_ops.machine.procedure.health.asking import caller
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.targets.target import MAX_ARGUMENTS
@@ -50,7 +50,7 @@ class ServerGuest:
         pve = SimpleNamespace(status=lambda: {"pid": self.container.pid()})
         return SimpleNamespace(job=SimpleNamespace(vmid=100, guest=kind), target=self, pve=pve)
 
-    def read(self, before: Look | None = None) -> Look:
+    def read(self, before: Sample | None = None) -> Sample:
         """Return a look without the answers on ports."""
         return sample.parse(target_query.run_queries(self, sample.queries(before)))
 

@@ -19,7 +19,7 @@ from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, Finding, loss
 from nanny_ops.machine.procedure.health.network.outage import SYMPTOMS
 from nanny_ops.machine.procedure.health.remedy import restart
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -151,14 +151,14 @@ class _Client:
         found = [one for one in self._differences if self._counts(one, seen)]
         return [*found, *self._disconnected(seen)]
 
-    def _counts(self, finding: Finding, seen: Look) -> bool:
+    def _counts(self, finding: Finding, seen: Sample) -> bool:
         unit = seen.find(finding.unit)
         has_recovered = finding.change.how == "crashing" and unit is not None and unit.is_up
         if finding.change.how in LATENT or has_recovered:
             return False
         return _is_lost_function(finding) or (finding.weight == "starting" and finding.unit in self._owners)
 
-    def _disconnected(self, seen: Look) -> Iterator[Finding]:
+    def _disconnected(self, seen: Sample) -> Iterator[Finding]:
         """Yield the services that have not connected again; a database's client may wait until it needs that."""
         connected = {(peer.owner, peer.port) for peer in seen.network.outbound if peer.is_open}
         kept = {(peer.owner, peer.port) for peer in self._peers if peer.is_open and peer.owner in self._owners}

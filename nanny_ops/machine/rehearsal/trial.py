@@ -15,7 +15,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import probe, step_script
 from nanny_ops.machine.procedure.health import dpkg_failure, evidence, judgement, result
 from nanny_ops.machine.procedure.health.baseline import Baseline
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
@@ -139,7 +139,7 @@ class Trial:
         text = f"The change broke a clone, so the guest was not changed. {reason[:3000]}"
         return StepFailed(Outcome.REHEARSAL_FAILED, text, says_unchanged=True)
 
-    def _not_tried(self, look: Look) -> list[str]:
+    def _not_tried(self, look: Sample) -> list[str]:
         plan = self._context.plan
         failing = [name for name in probe.not_passed_before(self._clone) if name != SERVICES.kind]
         others = [probe.display_name(one) for one in plan.probes if not _is_own(one)]
@@ -170,18 +170,18 @@ def _apart(context: JobContext, name: str, pve: PveGuest | None, target: Target,
     )
 
 
-def _look(context: JobContext) -> Look | None:
+def _look(context: JobContext) -> Sample | None:
     values = context.journal.facts.baseline
     return msgspec.convert(values, Baseline).before if values else None
 
 
-def _missing(original: Look, clone: Look) -> list[str]:
+def _missing(original: Sample, clone: Sample) -> list[str]:
     """Return what works in the original and not in its unchanged clone."""
     lost = [change.item for change in profile.compare(_served(original), _served(clone)) if change.lost]
     return [item.label for item in lost if item.name not in _DHCP and item.kind != "timer"]
 
 
-def _served(look: Look) -> Profile:
+def _served(look: Sample) -> Profile:
     return look.served.with_items(Item("page", url, state) for url, state in look.pages.items())
 
 

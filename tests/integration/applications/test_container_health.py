@@ -4,7 +4,7 @@ import pytest
 
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.remedy import restart
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.target_query import run_queries
 from tests.integration.applications.patching import REGISTRY, STAYS
 from tests.support.docker_lab import DockerGuest
@@ -24,4 +24,4 @@ def test_uploads_are_seen_and_a_container_that_shares_its_network_keeps_running(
     restarted, signs = run_queries(guest.target, queries)
     assert restarted.output.split() == ["container:photos"]
     assert [guest.sh(f"docker logs {name} 2>&1").count(REQUEST) for name in ("vpn", "photos")] == [1, 2]
-    assert Look(profile_rows=[], rows=signs.output.splitlines()).has("intake", "container:photos", "web")
+    assert Sample(profile_rows=[], rows=signs.output.splitlines()).has("intake", "container:photos", "web")

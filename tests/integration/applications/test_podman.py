@@ -9,7 +9,7 @@ from nanny_ops.lab.guests.docker_image import podman_image
 from nanny_ops.machine.interface.verbs import JobResult
 from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health import difference, sample, uses
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.unit import manager_of
 from nanny_ops.machine.procedure.regressions import stops
@@ -71,7 +71,7 @@ def patch(node: Node) -> JobResult:
     return node.run(replace(order(node.guest), images=None, updaters=UpdaterPlan(run=True)), pace=4)
 
 
-def look_at(guest: DockerGuest, before: Look | None = None) -> Look:
+def look_at(guest: DockerGuest, before: Sample | None = None) -> Sample:
     return sample.parse(
         target_query.run_queries(guest.target, sample.queries(before, states_only=True)), states_only=True
     )

@@ -28,7 +28,7 @@ from nanny_ops.machine.procedure import target_network
 from nanny_ops.machine.procedure.health import watcher
 from nanny_ops.machine.procedure.health.asking.client import Exchange
 from nanny_ops.machine.procedure.health.judgement import Judgement
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.network_probe import Checked, NetworkCheck
 from nanny_ops.machine.procedure.target_network import check, run_python
@@ -46,7 +46,7 @@ class ShortWatch(Judgement):
 
     skipped: float = 0
 
-    def see(self, look: Look, at: float, **allowed: bool) -> None:
+    def see(self, look: Sample, at: float, **allowed: bool) -> None:
         """Judge a further look."""
         super().see(look, at + self.skipped, **allowed)
         self.skipped += self.pause - self.pause / SPEED

@@ -17,7 +17,7 @@ from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import dpkg_failure, sample
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import start_period
@@ -49,10 +49,10 @@ def look_before(context: JobContext) -> None:
         context.notes.append(f"{_UNREAD} {error.message}")
 
 
-def before(context: JobContext) -> Look | None:
+def before(context: JobContext) -> Sample | None:
     """Return the state of the target before a patch or a step; None if it was not read."""
     if (stored := context.journal.facts.before_step) is not None:
-        return msgspec.convert(stored, Look)
+        return msgspec.convert(stored, Sample)
     baseline = health_baseline.of_job(context)
     return baseline.before if baseline and not baseline.unread else None
 
@@ -158,7 +158,7 @@ def _applications(context: JobContext) -> Applications:
     return found
 
 
-def _look(context: JobContext) -> Look:
+def _look(context: JobContext) -> Sample:
     answers = target_query.run_queries(context.target, sample.queries(None, read_only=True, states_only=True))
     return sample.parse(answers, states_only=True)
 

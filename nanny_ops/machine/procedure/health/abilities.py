@@ -8,17 +8,17 @@ from collections.abc import Collection, Iterable
 
 from nanny_ops.diagnosis.comparison import Observation, compare, rule_of, usual
 from nanny_ops.machine.procedure.health import difference
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import MAX_PATHS, MAX_STEPS, Abilities
 
 
-def of(look: Look) -> Abilities:
+def of(look: Sample) -> Abilities:
     """Return the abilities by the names that a loss would have."""
     return _reported(seen for seen in difference.observe(look) if seen.works)
 
 
-def lost(before: Look, now: Look, names: Collection[str]) -> Abilities:
+def lost(before: Sample, now: Sample, names: Collection[str]) -> Abilities:
     """Return the abilities that some names had and have no longer; none for a loss that only a watch can see."""
     losses = compare(usual(difference.observe(before)), difference.observe(now))
     return _reported(one.seen for one in losses if one.seen.name in names)

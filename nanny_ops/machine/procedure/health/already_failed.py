@@ -6,7 +6,7 @@ The health check compares with that state, so it passes a target that an automat
 from dataclasses import replace
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import ALREADY_FAILED, AUTOMATIC_UPDATES, MAX_STEPS, Caution, PatchReport
@@ -17,7 +17,7 @@ def added_to(context: JobContext, report: PatchReport) -> PatchReport:
     if context.job.dry_run or not report.cautions_of(AUTOMATIC_UPDATES):
         return report
     facts = context.journal.facts
-    before, after = Look(profile_rows=facts.profile_before), Look(profile_rows=facts.profile_after)
+    before, after = Sample(profile_rows=facts.profile_before), Sample(profile_rows=facts.profile_after)
     failed = {item.name for item in before.served.items if item.kind == "service" and item.state == "failed"}
     failed -= {item.name for item in after.services}
     names = sorted(name for name in failed if not name.startswith("systemd-"))  # those fail in many sound containers

@@ -15,7 +15,7 @@ import msgspec
 from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure.health import updater_suspects
 from nanny_ops.machine.procedure.health.answer_count import AnswerCount
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.machine.trust.policy import HOST
@@ -35,9 +35,9 @@ class Baseline:
     """What a patch leaves for its later checks."""
 
     order_id: str
-    before: Look
+    before: Sample
     #: The look with which its last watch ended, and the version of each package that it changed.
-    last: Look | None = None
+    last: Sample | None = None
     packages: dict[str, str] = field(default_factory=dict)
     #: The images that it has given to containers.
     images: list[ImageUpdate] = field(default_factory=list)
@@ -66,7 +66,7 @@ class Baseline:
         names = (unit, unit.removesuffix(".service"))
         return any(fnmatchcase(name, pattern) for name in names for pattern in self.spared)
 
-    def with_log_ends(self, present: Look) -> Self:
+    def with_log_ends(self, present: Sample) -> Self:
         """Return it with the clock and the sizes of logs of a later look, so that earlier errors no longer count."""
         tags = ("now\t", "log\t")
         ends = [row for row in present.rows if row.startswith(tags)]
@@ -156,12 +156,12 @@ def of_job(context: JobContext) -> Baseline | None:
         baseline = replace(baseline, applications=updater_suspects.of_job(facts), is_downgrade=is_downgrade)
         return replace(baseline, packages=facts.changed_packages, images=facts.changed_images)
     if why := facts.unread_before.get(SERVICES):
-        return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[]), unread=why)
+        return Baseline(order_id=context.job.job_id, before=Sample(profile_rows=[]), unread=why)
     # A job that an earlier release began has only a profile, or the names of its services.
     rows = facts.profile_before or [f"service {name} running - -" for name in facts.services_before or ()]
     if not rows:
         return None
-    return Baseline(order_id=context.job.job_id, before=Look(profile_rows=[*rows, "end -"]))
+    return Baseline(order_id=context.job.job_id, before=Sample(profile_rows=[*rows, "end -"]))
 
 
 def unsteady(context: JobContext, baseline: Baseline) -> set[tuple[str, str]]:

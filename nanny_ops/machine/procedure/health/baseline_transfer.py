@@ -16,7 +16,7 @@ from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.difference import without_quotes
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import manager_of
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.proxmox import quorum
@@ -93,7 +93,7 @@ def unpack(packed: str, order_id: str) -> Baseline | None:
     return replace(baseline, before=replace(baseline.before, rows=rows), is_carried=True)
 
 
-def allows_start(name: str, now: Look) -> bool:
+def allows_start(name: str, now: Sample) -> bool:
     """Return whether an order to restart a service would be carried out, judged only by the present look.
 
     A forged baseline can claim that any unit ran before the patch, such as ``debug-shell.service``.

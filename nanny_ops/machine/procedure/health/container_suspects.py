@@ -4,14 +4,14 @@ from collections.abc import Sequence
 
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER, ENGINE
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.protocol.image_name import as_package
 from nanny_ops.protocol.patch_report import Suspect
 
 _UNITS = ("docker.service", "containerd.service")
 
 
-def find(baseline: Baseline, now: Look, units: Sequence[str]) -> list[Suspect]:
+def find(baseline: Baseline, now: Sample, units: Sequence[str]) -> list[Suspect]:
     """Return the suspects for the services in which the cause lies, the likeliest first; none if Docker has no part."""
     if not any(name.startswith(CONTAINER) or name in _UNITS for name in units):
         return []

@@ -28,8 +28,8 @@ from nanny_ops.machine.procedure.health.kinds import (
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
 from nanny_ops.machine.procedure.health.network import outage
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.sample_history import Course
 
 #: Causes stand before their symptoms: an excuse sees the earlier findings, and a reason names them in this order.
@@ -55,16 +55,16 @@ _ONLY_IN_A_WATCH = (next_start.KIND, signs.KIND, log_errors.LINES, log_errors.KI
 _NOT_ON_A_NODE = (log_errors.LINES, log_errors.KIND)
 
 
-def observe(look: Look) -> list[Observation]:
+def observe(look: Sample) -> list[Observation]:
     """Return the observations of all kinds."""
     return [seen for kind in KINDS for seen in kind.observe(look)]
 
 
 def find(
-    course: Course, now: Look, unsteady: Collection[tuple[str, str]], kinds: Iterable[Kind] = KINDS
+    course: Course, now: Sample, unsteady: Collection[tuple[str, str]], kinds: Iterable[Kind] = KINDS
 ) -> list[Finding]:
-    """Return the findings of a look that nothing excuses; :class:`Scene` explains the arguments."""
-    scene = Scene(course, now, unsteady)
+    """Return the findings of a look that nothing excuses; :class:`SampleContext` explains the arguments."""
+    scene = SampleContext(course, now, unsteady)
     found: list[Finding] = []
     taken_along: list[Item] = []
     for kind in kinds:
@@ -79,7 +79,7 @@ def find(
     return outage.excuse([_with_parts(one, taken_along) for one in found], course.before.network, now.network)
 
 
-def lost_states(before: Look, now: Look, unsteady: Collection[tuple[str, str]]) -> list[Finding]:
+def lost_states(before: Sample, now: Sample, unsteady: Collection[tuple[str, str]]) -> list[Finding]:
     """Return the states that one look shows as lost, such as a service or a page; for a check that does not watch."""
     course = Course(before)
     course.add(now, 0)
@@ -87,7 +87,7 @@ def lost_states(before: Look, now: Look, unsteady: Collection[tuple[str, str]]) 
     return [finding for finding in find(course, now, unsteady, kinds) if finding.change.lost]
 
 
-def without_quotes(look: Look) -> Look:
+def without_quotes(look: Sample) -> Sample:
     """Return a look without the texts of pages, errors and replies: they may hold secrets, and are never compared."""
     unquote = {tag: function for kind in KINDS for tag, function in kind.quotes.items()}
     rows = []

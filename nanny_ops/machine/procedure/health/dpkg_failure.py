@@ -19,8 +19,8 @@ from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding, loss
 from nanny_ops.machine.procedure.health.kinds import jobs, next_start
 from nanny_ops.machine.procedure.health.kinds import services as services_kind
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import packages_or_none
@@ -95,11 +95,11 @@ def _look_once(context: JobContext) -> tuple[list[str], list[SavedEvidence]]:
     return sentences or ["No service has failed so far."], [one.evidence for one in said]
 
 
-def _findings(before: Look, now: Look) -> Iterator[Finding]:
+def _findings(before: Sample, now: Sample) -> Iterator[Finding]:
     """Yield the services that are worse off, a failure before the mere fact that one is stopped."""
     course = Course(before)
     course.add(now, 0)
-    scene = Scene(course, now)
+    scene = SampleContext(course, now)
     for item in before.services:
         unit = now.find(item.name)
         if unit and unit.is_on_its_way and unit.result != "success" and not item.name.startswith(CONTAINER):

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 
 #: The lowest port that a program draws, and the lowest that is more often drawn than chosen.
 LOWEST, UNUSUAL = 1024, 10_000
@@ -28,7 +28,7 @@ class DrawnPorts:
     restarted: set[str] = field(default_factory=set)
     _starts: dict[str, _Start] = field(default_factory=dict)
 
-    def add(self, before: Look, look: Look) -> None:
+    def add(self, before: Sample, look: Sample) -> None:
         """Take a further look into account."""
         for name in {item.unit for item in before.served.items if item.kind == "port"}:
             unit, ports = look.find(name), _ports(look, name) - _ports(before, name)
@@ -43,7 +43,7 @@ class DrawnPorts:
                 self.drawing.add(name)
 
 
-def may_be_drawn(port: Item, before: Look, now: Look) -> bool:
+def may_be_drawn(port: Item, before: Sample, now: Sample) -> bool:
     """Return whether the service of a closed port may have drawn another in its place."""
     if port.kind != "port" or not port.name.startswith("tcp/") or int(port.name[4:]) < LOWEST:
         return False
@@ -52,7 +52,7 @@ def may_be_drawn(port: Item, before: Look, now: Look) -> bool:
     return is_of_service and len(_ports(now, port.unit)) >= len(_ports(before, port.unit))
 
 
-def _ports(look: Look, name: str) -> frozenset[int]:
+def _ports(look: Sample, name: str) -> frozenset[int]:
     """Return the TCP ports of a service, with all that the kernel may have drawn."""
     own = [item.name for item in look.served.items if item.kind == "port" and item.unit == name]
     drawn = {int(port[4:]) for port in look.traffic if port[4:].isdecimal() and int(port[4:]) in _OF_KERNEL}

@@ -13,7 +13,7 @@ from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
 from nanny_ops.machine.procedure.health.kinds import addresses
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import LogEnds
@@ -43,7 +43,7 @@ class Said(NamedTuple):
     evidence: SavedEvidence
 
 
-def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequence[Finding]) -> None:
+def collect(context: JobContext, baseline: Baseline, now: Sample, findings: Sequence[Finding]) -> None:
     """Record the evidence and the suspects of a bad result, in two or three calls into the target."""
     findings = [one for one in findings if one.weight != "note"]
     servers = failed_servers(baseline.before, findings)
@@ -80,13 +80,13 @@ def mark_repair(context: JobContext) -> None:
         context.remember(logs_at_repair=LogEnds(now.time, now.logs))
 
 
-def of_services(context: JobContext, before: Look, now: Look, findings: Sequence[Finding]) -> list[Said]:
+def of_services(context: JobContext, before: Sample, now: Sample, findings: Sequence[Finding]) -> list[Said]:
     """Return what the services of these findings say themselves, in one call into the target."""
     failing = [one.unit for one in findings]
     return in_order([*_told(before, now, findings), *_logs(context, before, now, failing)], failing)
 
 
-def failed_servers(before: Look, findings: Sequence[Finding]) -> list[str]:
+def failed_servers(before: Sample, findings: Sequence[Finding]) -> list[str]:
     """Return the servers whose failure would explain the errors of other services.
 
     A server that answers worse in its own protocol, such as a database, comes before an application that only has a
@@ -167,7 +167,7 @@ def _has_own_error(one: Said) -> bool:
     return decisive_line.gravity(line) >= decisive_line.ERROR and not _blames_another(line)
 
 
-def _neighbours(before: Look, now: Look, failing: Sequence[str]) -> list[str]:
+def _neighbours(before: Sample, now: Sample, failing: Sequence[str]) -> list[str]:
     """Return the other services that may be the cause: those that log errors, were restarted, or listen."""
     listening = {item.unit for item in before.served.items if item.kind in ("port", "socket")}
     signs = {}
@@ -179,7 +179,7 @@ def _neighbours(before: Look, now: Look, failing: Sequence[str]) -> list[str]:
     return sorted((name for name in signs if any(signs[name])), key=signs.__getitem__, reverse=True)[:MAX_NEIGHBOURS]
 
 
-def _told(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said]:
+def _told(before: Sample, now: Sample, findings: Sequence[Finding]) -> Iterator[Said]:
     """Yield what the looks have already seen: failed tests of a configuration, pages, and answers."""
     about = {one.unit for one in findings}
     yield from _found_by_tests(before, now, findings)
@@ -199,7 +199,7 @@ def _told(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said
         yield Said("", saved(change.item.name, "answer", change.text, _words(before, now, change.item)))
 
 
-def _found_by_tests(before: Look, now: Look, findings: Sequence[Finding]) -> Iterator[Said]:
+def _found_by_tests(before: Sample, now: Sample, findings: Sequence[Finding]) -> Iterator[Said]:
     """Yield the failed tests of these findings' services, and the lines on which the findings rest."""
     about = {one.unit for one in findings}
     for (name, kind), problem in now.checks.items():
@@ -213,20 +213,20 @@ def _found_by_tests(before: Look, now: Look, findings: Sequence[Finding]) -> Ite
             yield Said(one.unit, saved(one.unit, kind, one.line, one.line))
 
 
-def _statuses(now: Look, failing: Sequence[str]) -> Iterator[SavedEvidence]:
+def _statuses(now: Sample, failing: Sequence[str]) -> Iterator[SavedEvidence]:
     for name in failing:
         unit = now.find(name)
         if unit is not None and (status := unit.status()):
             yield saved(name, "status", f"{status}\n{_NO_JOURNAL}" if now.has("no_journal") else status, "")
 
 
-def _tests_of_stopped(context: JobContext, now: Look, failing: Sequence[str]) -> Iterator[Said]:
+def _tests_of_stopped(context: JobContext, now: Sample, failing: Sequence[str]) -> Iterator[Said]:
     """Yield the failed tests of the services that are down, which a look leaves out."""
     stopped = [name for name in failing if (unit := now.find(name)) and unit.is_service and not unit.is_up]
     if not stopped:
         return
     (answer,) = target_query.run_queries(context.target, [sample.next_start_query("--also", *stopped)])
-    tested = Look(profile_rows=[], rows=answer.output.splitlines() if answer.code is not None else [])
+    tested = Sample(profile_rows=[], rows=answer.output.splitlines() if answer.code is not None else [])
     for (name, kind), problem in tested.checks.items():
         # systemd removes the folder that sshd needs for its test when the service ends.
         is_of_stop = "Missing privilege separation directory" in problem
@@ -234,7 +234,7 @@ def _tests_of_stopped(context: JobContext, now: Look, failing: Sequence[str]) ->
             yield Said(name, saved(name, "config_test", problem, problem))
 
 
-def _words(before: Look, now: Look, item: Item) -> str:
+def _words(before: Sample, now: Sample, item: Item) -> str:
     """Return what a server or a check of the admin has said of its failure."""
     if item.kind == "check":
         return now.plugins.get(item.name, (0, ""))[1]
@@ -242,7 +242,7 @@ def _words(before: Look, now: Look, item: Item) -> str:
     return worse.said if worse else ""
 
 
-def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) -> Iterator[Said]:
+def _logs(context: JobContext, before: Sample, now: Sample, units: Sequence[str]) -> Iterator[Said]:
     facts = context.journal.facts
     start = facts.logs_at_repair if facts.rebooted and facts.logs_at_repair else LogEnds(before.time, before.logs)
     grown = [path for path, size in now.logs.items() if size != start.sizes.get(path, 0)]

@@ -10,7 +10,7 @@ from nanny_ops.diagnosis.page_flaws import USER_AGENT
 from nanny_ops.diagnosis.profile import NO_ANSWER, Item
 from nanny_ops.machine.procedure import probe_checks, setup_page, shell, target_network, target_query
 from nanny_ops.machine.procedure.health.asking import questions
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.web import pages, web_ports
 from nanny_ops.machine.procedure.health.web.pages import Page
@@ -28,7 +28,7 @@ SAMPLES = 3
 _WANTS_TLS = re.compile(r"HTTPS|TLS|SSL", re.IGNORECASE)
 
 
-def first(context: JobContext, seen: Look) -> Look:
+def first(context: JobContext, seen: Sample) -> Sample:
     """Return the look before the patch with its web ports and their pages. Raises MachineError, StepFailed."""
     seen = _with_evidence(context, seen, _unknown_ports(seen))
     seen = replace(seen, schemes=_find_schemes(context, seen))
@@ -40,7 +40,7 @@ def first(context: JobContext, seen: Look) -> Look:
     return _with_replies(seen, chosen, replies)
 
 
-def unsteady_pages(context: JobContext, before: Look) -> list[str]:
+def unsteady_pages(context: JobContext, before: Sample) -> list[str]:
     """Return the good pages of a first look that fail one of a few more requests. Raises MachineError, StepFailed."""
     chosen = [page for page in pages.choose(before) if before.pages.get(page.url, "").startswith("2")]
     found = set()
@@ -52,7 +52,7 @@ def unsteady_pages(context: JobContext, before: Look) -> list[str]:
     return sorted(found)
 
 
-def again(context: JobContext, course: Course, seen: Look, *, is_carried: bool) -> Look:
+def again(context: JobContext, course: Course, seen: Sample, *, is_carried: bool) -> Sample:
     """Return a look with the present state of the pages that the target had before the patch.
 
     A port with another owner needs new evidence, since that program may take the request ill. A carried baseline may
@@ -86,12 +86,12 @@ def statuses(context: JobContext, chosen: Sequence[Page]) -> list[int]:
     return [int(status) if status.isdecimal() else 0 for status in found]
 
 
-def _unknown_ports(look: Look) -> list[Item]:
+def _unknown_ports(look: Sample) -> list[Item]:
     """Return the TCP ports that are asked in no other protocol."""
     return [port for port in web_ports.tcp_ports(look) if questions.protocol_of(port, look) is None]
 
 
-def _with_evidence(context: JobContext, look: Look, ports: Sequence[Item]) -> Look:
+def _with_evidence(context: JobContext, look: Sample, ports: Sequence[Item]) -> Sample:
     """Return a look with the rows of ``http_code.sh``; a process that it does not reach in time is not asked."""
     processes: dict[int, str] = {}
     for port in ports:
@@ -107,7 +107,7 @@ def _with_evidence(context: JobContext, look: Look, ports: Sequence[Item]) -> Lo
     return replace(look, rows=[*look.rows, *rows])
 
 
-def _find_schemes(context: JobContext, look: Look) -> dict[str, str]:
+def _find_schemes(context: JobContext, look: Sample) -> dict[str, str]:
     """Return the scheme of each port that has answered a first request; one that has not gets no other."""
     ports = [port for port in _unknown_ports(look) if web_ports.is_likely(port, look)]
     ports = [port for port in ports if port.name not in ("tcp/80", "tcp/443") or not web_ports.is_known(port, look)]
@@ -134,19 +134,19 @@ def _redirects_to_tls(page: Page, reply: Checked) -> bool:
     return reply.location.startswith(pages.page_at(page.port, "https").url)
 
 
-def _earlier_web_ports(before: Look, now: Look) -> list[Item]:
+def _earlier_web_ports(before: Sample, now: Sample) -> list[Item]:
     """Return the open ports that answered a first request before the patch."""
     schemes = before.schemes or {}
     return [port for port in web_ports.tcp_ports(now) if schemes.get(port.name) in ("http", "https")]
 
 
-def _has_new_owner(port: Item, before: Look, now: Look) -> bool:
+def _has_new_owner(port: Item, before: Sample, now: Sample) -> bool:
     """Return whether another service or program has a port; an idle service leaves its own to systemd."""
     owners = (port.unit or port.program, now.activated.get(port.name))
     return not any(old.name == port.name and (old.unit or old.program) in owners for old in web_ports.tcp_ports(before))
 
 
-def _still_served(before: Look, now: Look, is_carried: bool) -> list[Page]:
+def _still_served(before: Sample, now: Sample, is_carried: bool) -> list[Page]:
     """Return the pages of before the patch whose port is still a web port."""
     if is_carried:
         urls = {page.url for page in pages.choose(before)}
@@ -162,7 +162,7 @@ def _still_served(before: Look, now: Look, is_carried: bool) -> list[Page]:
     return found
 
 
-def _has_refused_again(page: Page, course: Course, now: Look) -> bool:
+def _has_refused_again(page: Page, course: Course, now: Sample) -> bool:
     """Return whether this process has refused a page in this watch as before; many log an error each time."""
     state = course.before.pages.get(page.url, "")
     if not state.startswith("4") or course.last is None or course.last_at is None:
@@ -174,7 +174,7 @@ def _has_refused_again(page: Page, course: Course, now: Look) -> bool:
     return listener.pid == earlier.pid and course.last.pages.get(page.url) == state
 
 
-def _follow(context: JobContext, look: Look, chosen: Sequence[Page], fronts: Sequence[Checked]) -> list[Checked]:
+def _follow(context: JobContext, look: Sample, chosen: Sequence[Page], fronts: Sequence[Checked]) -> list[Checked]:
     """Return the reply at which the redirects of each page end, or leave its server."""
     replies = list(fronts)
     places = dict(enumerate(chosen))
@@ -197,7 +197,7 @@ def _path_of(location: str) -> str:
     return urlsplit(location).path[:200]
 
 
-def _target(page: Page, location: str, look: Look) -> Page | None:
+def _target(page: Page, location: str, look: Sample) -> Page | None:
     """Return the page to which a redirect leads; None unless the same server has it, under a name of this target."""
     try:
         parts = urlsplit(urljoin(page.url, location))
@@ -218,7 +218,7 @@ def _target(page: Page, location: str, look: Look) -> Page | None:
     return None
 
 
-def _with_replies(look: Look, chosen: Sequence[Page], replies: Sequence[Checked]) -> Look:
+def _with_replies(look: Sample, chosen: Sequence[Page], replies: Sequence[Checked]) -> Sample:
     # A virtual machine without curl gives no row.
     answered = {page.url: reply for page, reply in zip(chosen, replies, strict=True) if reply.page}
     return replace(

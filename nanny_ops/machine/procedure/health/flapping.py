@@ -11,7 +11,7 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.answer_count import AnswerCount
 from nanny_ops.machine.procedure.health.finding import SILENT, WRONG, Finding, Weight, loss
 from nanny_ops.machine.procedure.health.kinds import own_checks, web_pages
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.web import pages
 from nanny_ops.protocol.text.plural import counted
@@ -37,7 +37,7 @@ class Relapses:
         """Return the counts for the next check."""
         return list(self._counts.values())
 
-    def add(self, now: Look, findings: Sequence[Finding], is_excused: Callable[[Finding], bool]) -> None:
+    def add(self, now: Sample, findings: Sequence[Finding], is_excused: Callable[[Finding], bool]) -> None:
         """Count the results of a look, without the failures that something else explains."""
         # A restart explains the failures of this check, and those until the next good answer.
         if self._last is None or _has_started_a_server(self._course, self._last, now):
@@ -74,7 +74,7 @@ class Relapses:
             yield loss(item, "unsteady", predicate, weight, WRONG * min(count.relapses, 2))
 
 
-def _observe(look: Look) -> list[Observation]:
+def _observe(look: Sample) -> list[Observation]:
     observed = (*web_pages.KIND.observe(look), *own_checks.KIND.observe(look))
     return [seen for seen in observed if seen.ability in ("answers", "not critical")]
 
@@ -84,7 +84,7 @@ def _is_own_failure(finding: Finding) -> bool:
     return finding.weight == "firm" or (finding.weight == "lost" and finding.patience < SILENT)
 
 
-def _has_started_a_server(course: Course, earlier: Look, now: Look) -> bool:
+def _has_started_a_server(course: Course, earlier: Sample, now: Sample) -> bool:
     """Return whether a service that listens has got a new process without a crash, as by a restart of the watch."""
     if earlier.boot != now.boot:
         return True

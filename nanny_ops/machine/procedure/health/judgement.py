@@ -16,7 +16,7 @@ from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, SILENT, Finding
 from nanny_ops.machine.procedure.health.flapping import Relapses
 from nanny_ops.machine.procedure.health.remedy import restart
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.protocol.patch_report import LATENT
 from nanny_ops.protocol.text.plural import counted
@@ -40,7 +40,7 @@ MIN_PAUSE = 4
 MAX_PAUSE = 25
 
 
-def any_service(name: str, look: Look) -> bool:
+def any_service(name: str, look: Sample) -> bool:
     """Allow the start of every service that ran before; the default of :attr:`Judgement.allows_start`."""
     del name, look
     return True
@@ -66,7 +66,7 @@ class Judgement:
     #: Whether a lost function gets a restart, and is firm evidence if it lasts; see ``PatchOptions.undo_losses``.
     undoes_losses: bool = False
     #: Says whether the watch may start or restart a service, given its name and the present look.
-    allows_start: Callable[[str, Look], bool] = any_service
+    allows_start: Callable[[str, Sample], bool] = any_service
     #: Those of the last look. Once the watch has ended, the findings that ended it come first.
     findings: list[Finding] = field(default_factory=list)
     #: healthy, degraded, broken or unknown, as in ``Watch``.
@@ -126,7 +126,7 @@ class Judgement:
                 names.append(finding.unit)
         return names
 
-    def see(self, look: Look, at: float, *, may_start: bool = False, may_remedy: bool = False) -> None:
+    def see(self, look: Sample, at: float, *, may_start: bool = False, may_remedy: bool = False) -> None:
         """Judge a further look: end the watch, or set the pause until the next one.
 
         Each finding that is no mere note is either *due*, once it has lasted for its patience, or still *waited for*.
@@ -226,7 +226,7 @@ class Judgement:
     def _is_firm(self, finding: Finding) -> bool:
         return finding.weight == "firm" or (finding.weight == "lost" and self._goes_back)
 
-    def _without_remedies(self, due: list[Finding], look: Look, *, may_restart: bool) -> list[Finding]:
+    def _without_remedies(self, due: list[Finding], look: Sample, *, may_restart: bool) -> list[Finding]:
         """Return the findings that are due although a job may end or a restart may help; set :attr:`to_remedy`."""
         # A backup may have taken the function away for its time, and a restart or a rollback would cut it off.
         if any(unit.is_at_work for unit in look.units.values()):
@@ -240,7 +240,7 @@ class Judgement:
         self.to_remedy = list(dict.fromkeys(names))
         return [] if names else due
 
-    def _may_be_taken_by_job(self, finding: Finding, look: Look, at: float) -> bool:
+    def _may_be_taken_by_job(self, finding: Finding, look: Sample, at: float) -> bool:
         """Return whether a job that began between the patch and a loss still runs, as a backup of an hour does."""
         if finding.weight != "lost" or finding.change.how in LATENT:
             return False
@@ -252,7 +252,7 @@ class Judgement:
                 return True
         return False
 
-    def _never_back(self, look: Look, at: float) -> list[Finding]:
+    def _never_back(self, look: Sample, at: float) -> list[Finding]:
         """At the time limit, return the losses that were long excused; a service that hangs in its start is one."""
         lasting = []
         for index, finding in enumerate(self.findings):

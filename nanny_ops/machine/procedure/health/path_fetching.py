@@ -4,14 +4,14 @@ from dataclasses import replace
 
 from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health import fetching
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.web import frequent_paths, pages
 from nanny_ops.machine.procedure.health.web.frequent_paths import MAX_PATHS, MAX_SITES
 from nanny_ops.machine.procedure.health.web.pages import Page
 from nanny_ops.machine.procedure.job_context import JobContext
 
 
-def first(context: JobContext, look: Look) -> dict[str, int]:
+def first(context: JobContext, look: Sample) -> dict[str, int]:
     """Return the status of each frequent path that succeeds twice, by its URL. Raises MachineError, StepFailed.
 
     A log does not say which site a request was for, so each site is asked for all paths.
@@ -29,7 +29,7 @@ def first(context: JobContext, look: Look) -> dict[str, int]:
     return found
 
 
-def again(context: JobContext, before: Look, now: Look) -> dict[str, int]:
+def again(context: JobContext, before: Sample, now: Sample) -> dict[str, int]:
     """Return the present status of those paths; 0 for no answer. Raises MachineError, StepFailed."""
     return {page.url: status for page, status in _statuses(context, frequent_paths.earlier(before, now)).items()}
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding, loss
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.unit import TIMESTAMP, number, seconds_of
 
@@ -44,7 +44,7 @@ class PermanentError(NamedTuple):
     written_by: int = 0
 
 
-def in_files(look: Look) -> list[PermanentError]:
+def in_files(look: Sample) -> list[PermanentError]:
     """Return the permanent errors that stand only near the end of a log file."""
     undated = [[*fields, "0", line] for *fields, line in look.fields("telling_file", 5)]
     return [
@@ -53,12 +53,12 @@ def in_files(look: Look) -> list[PermanentError]:
     ]
 
 
-def _begins(look: Look, tag: str, source: str) -> int:
+def _begins(look: Sample, tag: str, source: str) -> int:
     """Return how far back a log with a permanent error reaches; 0 if that is unknown."""
     return next((number(time) for name, time in look.fields(tag, 2) if name == source), 0)
 
 
-def find(course: Course, now: Look) -> Iterator[Finding]:
+def find(course: Course, now: Sample) -> Iterator[Finding]:
     """Yield a finding for each permanent error that a service has logged since the patch, and never before."""
     before = course.before
     for name, kind, first, last, line in now.fields("telling_journal", 5):
@@ -72,13 +72,13 @@ def find(course: Course, now: Look) -> Iterator[Finding]:
             yield _finding(name, error)
 
 
-def _owner(services: list[str], now: Look, path: str) -> str:
+def _owner(services: list[str], now: Sample, path: str) -> str:
     """Return the service of a log file: ``apache2`` rather than ``apache-htcacheclean``. Empty if there is none."""
     fitting = [name for name in services if now.is_log_of(name, path)]
     return max(fitting, key=lambda name: name.removesuffix(".service") in path, default="")
 
 
-def _is_of_replaced_process(course: Course, now: Look, name: str, time: float) -> bool:
+def _is_of_replaced_process(course: Course, now: Sample, name: str, time: float) -> bool:
     """Return whether a line is older than the watch, and than the last start of its service.
 
     A process that has met a half-installed update says nothing about its successor.
@@ -92,7 +92,7 @@ def _is_of_replaced_process(course: Course, now: Look, name: str, time: float) -
     return time < min(started, (course.first or now).time)
 
 
-def _is_new_in_journal(course: Course, now: Look, error: PermanentError) -> bool:
+def _is_new_in_journal(course: Course, now: Sample, error: PermanentError) -> bool:
     before = course.before
     old = before.find(error.source)
     unit = now.find(error.source)
@@ -108,7 +108,7 @@ def _is_new_in_journal(course: Course, now: Look, error: PermanentError) -> bool
     return (is_repeated or _keeps_coming(course, error)) and not before.errors.get(error.source)
 
 
-def _is_new_in_file(course: Course, now: Look, name: str, error: PermanentError) -> bool:
+def _is_new_in_file(course: Course, now: Sample, name: str, error: PermanentError) -> bool:
     before = course.before
     path = error.source
     if path not in before.logs and not before.has("telling"):  # such a look has listed fewer files
@@ -133,7 +133,7 @@ def _is_new_in_file(course: Course, now: Look, name: str, error: PermanentError)
     return error.last >= (course.first or now).logs.get(path, 0)
 
 
-def _has_lost_previous_start(course: Course, now: Look, name: str, path: str) -> bool:
+def _has_lost_previous_start(course: Course, now: Sample, name: str, path: str) -> bool:
     """Return whether a service has started anew, and its log file no longer shows what it logs at each start."""
     old = course.before.find(name)
     unit = now.find(name)
@@ -147,7 +147,7 @@ def _keeps_coming(course: Course, error: PermanentError) -> bool:
     return len(course.permanent_errors.get((error.source, error.line), ())) >= LOOKS
 
 
-def _counts(before: Look, name: str, error: PermanentError) -> bool:
+def _counts(before: Sample, name: str, error: PermanentError) -> bool:
     if error.kind == "schema" and _DATABASE.match(name):
         return False
     # The request of the look before the patch may have been the first ever to meet an old fault.

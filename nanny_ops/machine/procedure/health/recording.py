@@ -12,7 +12,7 @@ import msgspec
 
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.judgement import Judgement
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.system import atomic_file
 
 FOLDER = "recorded-watches"
@@ -23,7 +23,7 @@ class Turn:
     """One look of a watch, or one failure to look."""
 
     at: float
-    look: Look | None = None
+    look: Sample | None = None
     may_start: bool = False
     may_remedy: bool = False
     #: The services that the watch has restarted for a lost function so far, and when this turn ended.

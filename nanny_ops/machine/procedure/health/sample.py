@@ -1,4 +1,4 @@
-"""One look at a target: what it serves, how its services are doing, and whether they could start again."""
+"""One sample of a target: what it serves, how its services are doing, and whether they could start again."""
 
 import re
 from collections.abc import Sequence
@@ -56,8 +56,8 @@ class LastErrors(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class Look:
-    """The rows that the target has printed, which is also how a look is stored.
+class Sample:
+    """The rows that the target has printed, which is also how a sample is stored.
 
     It parses only the rows that several modules need. Any other is read where it is used, with :meth:`fields`.
     """
@@ -316,7 +316,7 @@ def _state(service: Unit) -> str:
 
 
 def queries(
-    before: Look | None,
+    before: Sample | None,
     *,
     prove: bool = False,
     read_only: bool = False,
@@ -367,7 +367,7 @@ def running_jobs(target: Commands) -> list[str]:
     rows = answer.output.splitlines()
     if answer.code != 0 or rows[-1:] != ["end"]:
         raise MachineError(_why_unread("the jobs in progress", answer))
-    return Look(profile_rows=[], rows=rows[:-1]).running_jobs
+    return Sample(profile_rows=[], rows=rows[:-1]).running_jobs
 
 
 def network_query(*, has_systemd: bool = False) -> Query:
@@ -380,7 +380,7 @@ def next_start_query(*arguments: str, has_systemd: bool = False) -> Query:
     return shell.query("next_start", *arguments, seconds=90, max_output=48_000, has_systemd=has_systemd)
 
 
-def parse(answers: Sequence[QueryResult], *, states_only: bool = False) -> Look:
+def parse(answers: Sequence[QueryResult], *, states_only: bool = False) -> Sample:
     """Return the look in the answers to :func:`queries`. Raises MachineError unless all of them are complete."""
     served, *others = answers
     taken = probe_checks.parse_profile(served)
@@ -393,7 +393,7 @@ def parse(answers: Sequence[QueryResult], *, states_only: bool = False) -> Look:
         if answer.code != 0 or lines[-1:] != ["end"]:
             raise MachineError(_why_unread(subject, answer))
         rows += lines[:-1]
-    return Look(profile_rows=taken.rows(), rows=rows)
+    return Sample(profile_rows=taken.rows(), rows=rows)
 
 
 def _why_unread(subject: str, answer: QueryResult) -> str:

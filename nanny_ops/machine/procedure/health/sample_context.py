@@ -8,7 +8,7 @@ from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.comparison import Loss
 from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health.container import CONTAINER
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.unit import Unit, manager_of
 
@@ -17,16 +17,16 @@ RECENT = 900
 
 
 @dataclass(frozen=True)
-class Scene:
-    """One look after a patch, with the course that has led to it."""
+class SampleContext:
+    """One sample after a patch, with the course that has led to it."""
 
     course: Course
-    now: Look
+    now: Sample
     #: The kind and name of what comes and goes by itself, such as ``("port", "tcp/8200")``.
     unsteady: Collection[tuple[str, str]] = ()
 
     @property
-    def before(self) -> Look:
+    def before(self) -> Sample:
         """Return the look before the patch."""
         return self.course.before
 

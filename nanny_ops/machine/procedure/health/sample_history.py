@@ -7,7 +7,7 @@ from nanny_ops.machine.procedure.health.activity import databases
 from nanny_ops.machine.procedure.health.answer_count import AnswerCount
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import Unit
 
 #: The share of a CPU above which a service that was just started counts as still loading or migrating.
@@ -18,12 +18,12 @@ BUSY = 0.03
 class Course:
     """The course of a watch; its times are those of the node's monotonic clock."""
 
-    before: Look
+    before: Sample
     #: The latest look, at first that of an earlier watch of the same patch, if there was one.
-    last: Look | None = None
+    last: Sample | None = None
     last_at: float | None = None
     #: The first look of this watch.
-    first: Look | None = None
+    first: Sample | None = None
     #: How often each service has been started anew between the looks.
     restarts: Counter[str] = field(default_factory=Counter)
     #: The longest time that a service has stayed up before it ended again.
@@ -64,7 +64,7 @@ class Course:
             self.ports.add(self.before, self.last)
             self.visited |= _with_clients(self.last)
 
-    def add(self, look: Look, at: float, pause: float = 0) -> None:
+    def add(self, look: Sample, at: float, pause: float = 0) -> None:
         """Take a further look into account, which has followed a ``pause`` of so many seconds."""
         if self.first is None:
             self.first = look
@@ -94,7 +94,7 @@ class Course:
         self._add_signs(look, at)
         self.last, self.last_at = look, at
 
-    def _add_signs(self, look: Look, at: float) -> None:
+    def _add_signs(self, look: Sample, at: float) -> None:
         earlier = self.last or self.before
         if earlier.boot != look.boot:
             self.visited = set()
@@ -103,7 +103,7 @@ class Course:
             if earlier.erring.get(path) != errors:
                 self.erring_at[path] = at
 
-    def is_new(self, unit: Unit, look: Look) -> bool:
+    def is_new(self, unit: Unit, look: Sample) -> bool:
         """Return whether the main process of a service is another one than before the patch."""
         old = self.before.units.get(unit.name)
         return bool(unit.pid) and (old is None or old.pid != unit.pid or look.boot != self.before.boot)
@@ -123,7 +123,7 @@ class Course:
             self.busy.add(unit.name)
 
 
-def _with_clients(look: Look) -> set[str]:
+def _with_clients(look: Sample) -> set[str]:
     return {name for name, traffic in look.traffic.items() if traffic.clients}
 
 

@@ -30,7 +30,7 @@ from nanny_ops.machine.procedure.health.kinds import own_checks
 from nanny_ops.machine.procedure.health.network import outage, port_owners
 from nanny_ops.machine.procedure.health.recording import Recorder, Turn
 from nanny_ops.machine.procedure.health.remedy import restart
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course, begin_course
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
@@ -176,11 +176,11 @@ class Watcher:
 
     def _end_without_look(self, why: str) -> None:
         """End as unknown at once, since there is no state before the patch to compare with."""
-        self._judgement = Judgement(Course(Look(profile_rows=[])), self._context.pace.tick())
+        self._judgement = Judgement(Course(Sample(profile_rows=[])), self._context.pace.tick())
         self._judgement.give_up(why)
         self._conclude(self._judgement)
 
-    def _keep_baseline(self, before: Look, unsteady_pages: Sequence[str]) -> None:
+    def _keep_baseline(self, before: Sample, unsteady_pages: Sequence[str]) -> None:
         """Write the look before the patch into the journal, with the services that later looks may start."""
         context = self._context
         starts = "--restart-services" in context.job.argv or bool(context.journal.facts.image_work)
@@ -193,7 +193,7 @@ class Watcher:
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
         context.remember(unreadable=own_checks.unrunnable(before), dns_addresses=dns_port.addresses(before.served))
 
-    def _may_start(self, seen: Look) -> bool:
+    def _may_start(self, seen: Sample) -> bool:
         """Return whether this watch may start services that are down.
 
         The patch must have been allowed to restart services. Then its own watch may, and the first check after each

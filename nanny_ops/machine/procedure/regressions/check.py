@@ -8,7 +8,7 @@ from nanny_ops.machine.interface.plan import RegressionPlan
 from nanny_ops.machine.procedure import reachability, target_query
 from nanny_ops.machine.procedure.health import baseline_transfer
 from nanny_ops.machine.procedure.health.baseline import BaselineStore
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import changes, events, foreign, retest, start_period, tracking
 from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
@@ -75,7 +75,7 @@ def record(context: JobContext) -> None:
 
 
 def read_logs(
-    target: Commands, period: Period, look: Look, now: datetime, unread: list[str], *, may_read: bool
+    target: Commands, period: Period, look: Sample, now: datetime, unread: list[str], *, may_read: bool
 ) -> tuple[Period, Seen]:
     """Count the events in the logs and read the later changes; what fails is added to ``unread``."""
     queries = [changes.query(period.installations[0].began)]

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.machine.procedure.health.logs import reading, symptoms
 from nanny_ops.machine.procedure.health.logs.counts import Events
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.regressions import faults
 from nanny_ops.machine.procedure.regressions.period import KEPT, GoodDays, ObservedPatch
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, bounded, key_of, stamp
@@ -33,7 +33,7 @@ class Counted:
     unwatched: list[str]
 
 
-def query(days: GoodDays, look: Look, known: Sequence[Regression] = ()) -> Query:
+def query(days: GoodDays, look: Sample, known: Sequence[Regression] = ()) -> Query:
     """Return the query that counts the events before and since a patch."""
     return reading.query(
         days.began,
@@ -71,13 +71,13 @@ def with_own_work(days: GoodDays, spans: Sequence[tuple[int, int]]) -> GoodDays:
     return replace(days, own_work=list(dict.fromkeys([*days.own_work, *spans]))[-reading.MAX_SPANS :])
 
 
-def _has_begun_to_fail(found: symptoms.Symptom) -> bool:
+def _has_begun_to_fail(found: symptoms.LogSymptom) -> bool:
     had_only_worked = found.counts_before.good > 0 and not found.counts_before.bad
     fails = found.state == "fails" or (had_only_worked and found.counts_since.streak > 0)
     return fails and found.ability != "error_line"
 
 
-def _fails_every_request(found: symptoms.Symptom, everything: Sequence[symptoms.Symptom]) -> bool | None:
+def _fails_every_request(found: symptoms.LogSymptom, everything: Sequence[symptoms.LogSymptom]) -> bool | None:
     """Return whether a service has answered no request, on any route, since some failures in a row began."""
     if found.ability != "request":
         return None
@@ -86,7 +86,7 @@ def _fails_every_request(found: symptoms.Symptom, everything: Sequence[symptoms.
     return counts.streak >= IN_A_ROW and max(one.last_good for one in routes) <= counts.streak_began
 
 
-def _to_symptom(found: symptoms.Symptom, everything: Sequence[symptoms.Symptom]) -> Symptom:
+def _to_symptom(found: symptoms.LogSymptom, everything: Sequence[symptoms.LogSymptom]) -> Symptom:
     before, since = found.counts_before, found.counts_since
     regression = Regression(
         key=key_of(found.ability, found.subject, found.owner),

@@ -8,7 +8,7 @@ from datetime import datetime
 from nanny_ops.diagnosis import failure_cause
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.health.container import CONTAINER
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.regressions import changes, own_files, search_scope, used_updates
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch, Period
 from nanny_ops.machine.procedure.regressions.readings import Readings
@@ -98,7 +98,7 @@ def _changes_since(readings: Readings, time: int) -> changes.Changes:
     return found
 
 
-def _has_crashed(symptom: Symptom, look: Look, files: own_files.OwnFiles) -> bool:
+def _has_crashed(symptom: Symptom, look: Sample, files: own_files.OwnFiles) -> bool:
     """Return whether systemd or Docker has recorded a fault; a line in a log may be a client's text."""
     if symptom.result:
         return any(symptom.result == f"signal {one.name.removeprefix('SIG')}" for one in _FAULTS)
@@ -111,7 +111,7 @@ def _has_crashed(symptom: Symptom, look: Look, files: own_files.OwnFiles) -> boo
     return not unit.is_up and unit.result in ("core-dump", "signal") and unit.exit_status in _FAULTS
 
 
-def _has_not_started(period: Period, look: Look, service: str, patch: ObservedPatch) -> bool:
+def _has_not_started(period: Period, look: Sample, service: str, patch: ObservedPatch) -> bool:
     """Return whether a service has failed at its start, and no check has seen it run with an update."""
     unit = look.find(service)
     if unit is None or unit.is_up or unit.result != "exit-code":

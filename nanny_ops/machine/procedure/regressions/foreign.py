@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.regressions import changes, events
 from nanny_ops.machine.procedure.regressions.changes import Changes, Run
 from nanny_ops.machine.procedure.regressions.period import OBSERVED, ObservedPatch, Period, running_since_before
@@ -22,7 +22,7 @@ MARGIN = 10
 STEP = 120
 
 
-def noted(period: Period, found: Changes, look: Look, now: datetime, own: Collection[str] = ()) -> Period:
+def noted(period: Period, found: Changes, look: Sample, now: datetime, own: Collection[str] = ()) -> Period:
     """Return a period with the foreign updates since its packages were last read; ``own`` is as in ``changes``."""
     runs = _joined(sorted(_runs(period, found, own), key=lambda run: run.began))
     new = [_to_patch(run, found, look, now) for run in runs]
@@ -61,7 +61,7 @@ def _joined(runs: list[Run]) -> list[Run]:
     return joined
 
 
-def _to_patch(run: Run, found: Changes, look: Look, now: datetime) -> ObservedPatch:
+def _to_patch(run: Run, found: Changes, look: Sample, now: datetime) -> ObservedPatch:
     key, updates = f"foreign-{run.began}", []
     for name, (old, new) in run.upgrades.items():
         origin = ForeignUpdate(installer=run.installer, user=run.user, at=stamp(found.installed_at[name]))

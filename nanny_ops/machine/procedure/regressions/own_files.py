@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.container import CONTAINER
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions import changes
 from nanny_ops.machine.procedure.regressions.period import Period
@@ -32,7 +32,7 @@ class OwnFiles:
     exit_code: int = 0
 
 
-def read(readings: Readings, good: Look, since: int, services: Sequence[str], paths: Sequence[str]) -> OwnFiles:
+def read(readings: Readings, good: Sample, since: int, services: Sequence[str], paths: Sequence[str]) -> OwnFiles:
     """Ask the target about some services, of which the first one fails. Raises MachineError."""
     words = [f"own={path}" for path in paths[:MAX_PATHS]]
     words += [f"container={name.removeprefix(CONTAINER)}" for name in services if name.startswith(CONTAINER)]
@@ -71,7 +71,9 @@ def settings(found: changes.Changes, services: Sequence[str]) -> dict[str, int]:
     return {path: time for path, time in edited if any(changes.configures(path, name) for name in services)}
 
 
-def replaced(period: Period, look: Look, services: Sequence[str], used: Sequence[str], since: int) -> list[LaterChange]:
+def replaced(
+    period: Period, look: Sample, services: Sequence[str], used: Sequence[str], since: int
+) -> list[LaterChange]:
     """Return the packages and images of some services that somebody else has added, removed or replaced."""
     found = [
         one

@@ -11,7 +11,7 @@ import msgspec
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.logs.counts import Events
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.machine.trust.policy import HOST
@@ -88,7 +88,7 @@ class ObservedPatch:
         """Return whether unattended-upgrades has run it."""
         return any(one.foreign and one.foreign.installer == UNATTENDED for one in self.updates)
 
-    def seen_in(self, look: Look) -> Self:
+    def seen_in(self, look: Sample) -> Self:
         """Return it after a later look at its target."""
         units = (look.find(name) for name in self.not_restarted)
         return replace(self, not_restarted=[one.name for one in units if one and one.started < self.began])
@@ -98,7 +98,7 @@ class ObservedPatch:
         return now - self.at <= OBSERVED
 
 
-def running_since_before(look: Look, time: int) -> list[str]:
+def running_since_before(look: Sample, time: int) -> list[str]:
     """Return the services whose processes are older than a time."""
     return [name for name, unit in look.units.items() if unit.pid and unit.is_up and 0 < unit.started < time]
 

@@ -7,7 +7,7 @@ front page the health check requests anyway. No redirect is followed, and only t
 from dataclasses import replace
 
 from nanny_ops.machine.procedure.health import fetching
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.web import pages, safe_path
 from nanny_ops.machine.procedure.health.web.pages import Page
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -25,7 +25,7 @@ def path_of(symptom: Regression) -> str | None:
     return route[1:] if is_plain_get and has_worked else None
 
 
-def reproduce(context: JobContext, good: Look, now: Look, symptom: Regression) -> str:
+def reproduce(context: JobContext, good: Sample, now: Sample, symptom: Regression) -> str:
     """Return the front page of the site at which a request fails now; empty if it cannot be reproduced.
 
     Only a server error counts, since a request without the client's session or site name may be refused in any case.
@@ -36,12 +36,12 @@ def reproduce(context: JobContext, good: Look, now: Look, symptom: Regression) -
     return next((site.url for site, status in zip(sites, statuses, strict=False) if status >= 500), "")
 
 
-def status(context: JobContext, now: Look, symptom: Regression, site: str) -> int:
+def status(context: JobContext, now: Sample, symptom: Regression, site: str) -> int:
     """Return the status of a request at a site; 0 without an answer. Raises MachineError, StepFailed."""
     return next(iter(_request(context, [one for one in _sites(now, symptom) if one.url == site], symptom)), 0)
 
 
-def _sites(now: Look, symptom: Regression) -> list[Page]:
+def _sites(now: Sample, symptom: Regression) -> list[Page]:
     """Return the front pages of the symptom's service that the health check has requested in this look."""
     asked = [page for page in pages.choose(now) if page.url in now.pages]
     return [page for page in asked if symptom.service and page.port.unit == symptom.service]

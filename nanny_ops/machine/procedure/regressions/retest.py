@@ -14,7 +14,7 @@ from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health.logs import reading
 from nanny_ops.machine.procedure.health.logs.counts import Counts, Course
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import events, following, replay, states
 from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore, SymptomTest
@@ -154,7 +154,7 @@ def _test_of(period: Period, symptom: Regression) -> SymptomTest:
     return SymptomTest(since=symptom.since, successes=successes)
 
 
-def _prepared(context: JobContext, period: Period, look: Look, symptom: Regression) -> SymptomTest:
+def _prepared(context: JobContext, period: Period, look: Sample, symptom: Regression) -> SymptomTest:
     """Return the test of a symptom that fails now, with the site at which the node can reproduce the failure."""
     test = _test_of(period, symptom)
     if test.site or test.successes > 1 or look.time < following.last_step(period) + STARTUP:
@@ -184,7 +184,7 @@ class _Check:
     context: JobContext
     earlier: Period
     seen: Seen
-    look: Look
+    look: Sample
     logs: reading.Reading | None
 
     @property

@@ -9,7 +9,7 @@ from nanny_ops.diagnosis.sources import decisive_line, error_causes
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.evidence import UNREAD
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch
 from nanny_ops.machine.procedure.regressions.readings import Readings
@@ -42,7 +42,7 @@ class Leads:
     lacks_log: bool = False
 
 
-def backends(look: Look, service: str) -> list[str]:
+def backends(look: Sample, service: str) -> list[str]:
     """Return the services to which a web server may pass its requests."""
     found = []
     for item in look.served.items:
@@ -52,7 +52,7 @@ def backends(look: Look, service: str) -> list[str]:
     return [] if service in found else list(dict.fromkeys(found))
 
 
-def of(readings: Readings, good: Look, patch: ObservedPatch, symptom: Symptom, seen: Seen) -> Leads:
+def of(readings: Readings, good: Sample, patch: ObservedPatch, symptom: Symptom, seen: Seen) -> Leads:
     """Return the leads of a symptom, with the log of a service or job that has ended. Raises MachineError."""
     regression = symptom.regression
     # The packages of cron itself are not those of its jobs.
@@ -110,7 +110,7 @@ def _with_frame(line: str, lines: Sequence[str]) -> str:
     return f"{line} in {frames[-1]}" if is_exception and frames and frames[-1].startswith("/") else line
 
 
-def _own_log(readings: Readings, good: Look, patch: ObservedPatch, symptom: Regression) -> str:
+def _own_log(readings: Readings, good: Sample, patch: ObservedPatch, symptom: Regression) -> str:
     """Return the output of ``evidence.sh`` for a service or job that has ended; empty for other symptoms."""
     service = symptom.service
     if symptom.signal not in ("service", "job", "process") or not service or service.startswith((SUPERVISED, CRON)):
@@ -127,7 +127,7 @@ def _explanation(log: str) -> tuple[str, list[str]]:
     return _with_frame(line, text.splitlines()), decisive_line.last_words(earlier.splitlines(), text.splitlines())
 
 
-def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services: Sequence[str]) -> str | None:
+def _start_error(readings: Readings, good: Sample, patch: ObservedPatch, services: Sequence[str]) -> str | None:
     """Return a new error that a service has logged when the patch restarted it; no count has those minutes.
 
     None if the log cannot be read, since an old error would then pass for a new one.
@@ -143,6 +143,6 @@ def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services:
     return _with_frame(line, lines)
 
 
-def _log_query(good: Look, service: str, *times: int) -> Query:
+def _log_query(good: Sample, service: str, *times: int) -> Query:
     arguments = ("container" if service.startswith(CONTAINER) else "unit", service, *map(str, times))
     return shell.query("evidence", *arguments, seconds=15, max_output=17_000, has_systemd=good.has_systemd)

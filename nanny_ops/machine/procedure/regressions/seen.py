@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.regressions.changes import Changes
 from nanny_ops.machine.procedure.regressions.symptom import Symptom
 
@@ -14,7 +14,7 @@ class Seen:
     symptoms: list[Symptom]
     changes: Changes
     #: None if the states were not read.
-    look: Look | None = None
+    look: Sample | None = None
     may_read_logs: bool = True
     has_read_logs: bool = False
     #: As in ``States``.

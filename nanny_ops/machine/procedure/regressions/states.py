@@ -11,7 +11,7 @@ from nanny_ops.machine.procedure.health.asking import caller
 from nanny_ops.machine.procedure.health.finding import Finding
 from nanny_ops.machine.procedure.health.kinds import user_managers
 from nanny_ops.machine.procedure.health.logs.symptoms import QUIET
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.unit import Unit, manager_of
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -43,7 +43,7 @@ _BEFORE = {
 class States:
     """The result of one look."""
 
-    look: Look
+    look: Sample
     symptoms: list[Symptom]
     #: The services that the admin has stopped.
     stopped: set[str]
@@ -67,7 +67,7 @@ def read(context: JobContext, period: Period) -> States:
     return replace(second, symptoms=lasting, spans=[*first.spans, *second.spans])
 
 
-def losses(period: Period, now: Look, stopped: set[str], unsteady: Collection[tuple[str, str]]) -> list[Finding]:
+def losses(period: Period, now: Sample, stopped: set[str], unsteady: Collection[tuple[str, str]]) -> list[Finding]:
     """Return what a look has lost, without what the admin has stopped and what a patch has reported itself."""
     before = period.good_state.before
     found = []
@@ -109,7 +109,7 @@ def _look(context: JobContext, period: Period) -> States:
     return States(now, symptoms, stopped, {*starting, *lost, *unasked, *silent}, unread, [span])
 
 
-def to_symptom(finding: Finding, now: Look) -> Symptom:
+def to_symptom(finding: Finding, now: Sample) -> Symptom:
     """Return one of the :func:`losses` of a look as a symptom."""
     item = finding.change.item
     unit = now.find(finding.unit)
@@ -130,7 +130,7 @@ def to_symptom(finding: Finding, now: Look) -> Symptom:
     return Symptom(bounded(regression))
 
 
-def restarted_containers(period: Period, now: Look) -> list[Symptom]:
+def restarted_containers(period: Period, now: Sample) -> list[Symptom]:
     """Return the containers that Docker has restarted lately, and never before the patch; no log has those crashes."""
     engine_started = (now.engine.started or 0) if now.engine else 0
     earliest = max(period.patches[-1].ended, engine_started + SETTLED, now.time - QUIET)
@@ -143,7 +143,7 @@ def restarted_containers(period: Period, now: Look) -> list[Symptom]:
     return found
 
 
-def restarted_user_units(period: Period, now: Look) -> list[Symptom]:
+def restarted_user_units(period: Period, now: Sample) -> list[Symptom]:
     """Return the same for the services of users, whose crashes the counts of the logs leave out."""
     found = []
     for name, unit in now.units.items():
@@ -171,7 +171,7 @@ def _restarted(unit: Unit, keeper: str) -> Symptom:
     return Symptom(bounded(regression))
 
 
-def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Symptom], list[str]]:
+def _run_probes(context: JobContext, period: Period, now: Sample) -> tuple[list[Symptom], list[str]]:
     """Return the admin's probes that fail, and the names of those that could not run."""
     results = probe.run_probes(replace(context, plan=Plan(probes=period.probes)), "after")
     failed = []
@@ -193,7 +193,7 @@ def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Sy
     return failed, [result.name for result in results if result.healthy is None]
 
 
-def _service_of(planned: Probe, before: Look) -> str:
+def _service_of(planned: Probe, before: Sample) -> str:
     """Return the service that a probe asks; empty if that is unknown."""
     if planned.kind == "unit":
         unit = before.find(planned.unit) or before.find(f"{planned.unit}.service")

@@ -6,7 +6,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health.container import Container
 from nanny_ops.machine.procedure.health.kinds import user_managers
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import Unit, manager_of
 from nanny_ops.machine.procedure.target_query import Commands, Query, QueryResult
 
@@ -23,7 +23,7 @@ STARTUP = 60
 _UNKNOWN = "A service is down, and it is unknown whether someone stopped it on purpose."
 
 
-def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
+def on_purpose(target: Commands, before: Sample, now: Sample) -> set[str]:
     """Return those services and timers, and the jobs of such timers.
 
     It calls the target only if a service is down. Raises MachineError.

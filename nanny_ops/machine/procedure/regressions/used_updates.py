@@ -8,7 +8,7 @@ from nanny_ops.diagnosis.sources import load_errors
 from nanny_ops.machine.procedure.health import container_suspects, suspects, updater_suspects, uses
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.regressions.changes import bare
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch
 from nanny_ops.machine.procedure.regressions.readings import Readings
@@ -41,7 +41,7 @@ class Used:
 
 
 def find(
-    readings: Readings, look: Look, patches: Sequence[ObservedPatch], leads: Leads, changed: Collection[str]
+    readings: Readings, look: Sample, patches: Sequence[ObservedPatch], leads: Leads, changed: Collection[str]
 ) -> Used:
     """Return what the services of a symptom use, in at most one call into the target. Raises MachineError.
 
@@ -63,7 +63,7 @@ def find(
 
 
 def _of_packages(
-    readings: Readings, look: Look, since: int, versions: Mapping[str, str], leads: Leads, changed: Collection[str]
+    readings: Readings, look: Sample, since: int, versions: Mapping[str, str], leads: Leads, changed: Collection[str]
 ) -> Used:
     units = [name for name in leads.services if not name.startswith((CONTAINER, CRON))]
     jobs = [f"job={word}" for name in leads.services if name.startswith(CRON) for word in _PROGRAM.findall(name)]

@@ -1,13 +1,13 @@
 """Tell whether a database server is at a long piece of work, such as the migration for which an application waits."""
 
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.protocol.agents.restart import DATABASE
 
 #: Shares of a CPU. Between these two, a database is at work if it uses twice as much as on average before the patch.
 IDLE, HARD = 0.05, 0.5
 
 
-def is_at_work(before: Look, earlier: Look, now: Look, seconds: float) -> bool:
+def is_at_work(before: Sample, earlier: Sample, now: Sample, seconds: float) -> bool:
     """Return whether a database has worked through the ``seconds`` between two looks, unlike before the patch."""
     # A statement that waits for the disk uses hardly any CPU.
     if any(earlier.has("statement", pid) and not before.has("statement", pid) for (pid,) in now.fields("statement", 1)):
@@ -22,7 +22,7 @@ def is_at_work(before: Look, earlier: Look, now: Look, seconds: float) -> bool:
     return False
 
 
-def _usual_share(before: Look, name: str) -> float:
+def _usual_share(before: Sample, name: str) -> float:
     unit = before.units.get(name)
     if unit is None:
         return 0

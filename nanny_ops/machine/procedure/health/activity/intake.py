@@ -3,7 +3,7 @@
 The check's own questions never count: they come from the guest's own addresses, and send no mail and no upload.
 """
 
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import MAX_STEPS, Intake
@@ -17,7 +17,7 @@ _PORTS = {
 }
 
 
-def of(look: Look) -> list[Intake]:
+def of(look: Sample) -> list[Intake]:
     """Return the intake that the connections and logs of one look show."""
     used = {peer.port for peer in look.network.inbound}
     found = [Intake(kind=kind, name=f"tcp/{port}") for kind, ports in _PORTS.items() for port in ports if port in used]
@@ -27,7 +27,7 @@ def of(look: Look) -> list[Intake]:
     return found
 
 
-def record(context: JobContext, look: Look) -> None:
+def record(context: JobContext, look: Sample) -> None:
     """Add the intake of a look to that of its job; it stays unknown while no connections could be read."""
     known = context.journal.facts.intake
     found = list(dict.fromkeys([*(known or ()), *of(look)]))[:MAX_STEPS]

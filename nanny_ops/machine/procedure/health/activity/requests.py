@@ -11,10 +11,10 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, Finding, loss
 from nanny_ops.machine.procedure.health.logs.repeats import Repeat
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 
 
-def find(before: Look, now: Look, restarted: Collection[str]) -> Iterator[Finding]:
+def find(before: Sample, now: Sample, restarted: Collection[str]) -> Iterator[Finding]:
     """Yield the services whose repeated work is refused, and then those whose work has only ceased."""
     ceased = []
     for name, habit in _habits(before):
@@ -37,7 +37,7 @@ def find(before: Look, now: Look, restarted: Collection[str]) -> Iterator[Findin
     yield from ceased
 
 
-def seconds_until_shown(before: Look, first: Look | None, now: Look | None) -> float:
+def seconds_until_shown(before: Sample, first: Sample | None, now: Sample | None) -> float:
     """Return the seconds until each habit has either shown itself since the ``first`` look, or has ceased."""
     if first is None or now is None:
         return 0
@@ -45,7 +45,7 @@ def seconds_until_shown(before: Look, first: Look | None, now: Look | None) -> f
     return first.time + max(gaps) + 1 - now.time if gaps else 0
 
 
-def _habits(before: Look) -> Iterator[tuple[str, Repeat]]:
+def _habits(before: Sample) -> Iterator[tuple[str, Repeat]]:
     """Yield the habits with their services. Those of an earlier process do not count, such as a clone has."""
     services = [item.name for item in before.served.items if item.kind == "service" and item.works]
     for habit in before.habits:
@@ -59,7 +59,7 @@ def _habits(before: Look) -> Iterator[tuple[str, Repeat]]:
             yield name, habit
 
 
-def _is_regular_success(habit: Repeat, name: str, before: Look) -> bool:
+def _is_regular_success(habit: Repeat, name: str, before: Sample) -> bool:
     """Return whether a habit tells of a success, and cannot come from the starts and questions of earlier tries."""
     if any(answer.unit == name for answer in before.all_answers.values()):
         return False
@@ -68,17 +68,17 @@ def _is_regular_success(habit: Repeat, name: str, before: Look) -> bool:
     return habit.form == "line" and habit.tone == "good" and _repeats_since_start(habit, name, before)
 
 
-def _repeats_since_start(kind: Repeat, name: str, look: Look) -> bool:
+def _repeats_since_start(kind: Repeat, name: str, look: Sample) -> bool:
     """Return whether the present process of a service repeats a line, and has not just logged it at each start."""
     unit = look.find(name)
     return unit is not None and kind.last - unit.started >= kind.period
 
 
-def _last_seen(habit: Repeat, now: Look) -> int:
+def _last_seen(habit: Repeat, now: Sample) -> int:
     return next((one.last for one in now.repeats if one.key == habit.key), habit.last)
 
 
-def _successors(habit: Repeat, before: Look, now: Look) -> list[Repeat]:
+def _successors(habit: Repeat, before: Sample, now: Sample) -> list[Repeat]:
     """Return the kinds that have begun to repeat in the log of a habit; for a request, only the same request."""
     going = [one for one in now.repeats if one.source == habit.source and one.lines > 1 and one.goes_on(now.time)]
     if habit.form == "request":  # so the errors of strangers do not count
@@ -89,7 +89,7 @@ def _successors(habit: Repeat, before: Look, now: Look) -> list[Repeat]:
     return [one for one in going if one.key not in usual]
 
 
-def _takes_its_place(refusal: Repeat, habit: Repeat, before: Look, now: Look) -> bool:
+def _takes_its_place(refusal: Repeat, habit: Repeat, before: Sample, now: Sample) -> bool:
     """Return whether a refusal is tied to a habit; in a mail server's log, kinds of lines come and go all night."""
     if habit.form == "request" or abs(refusal.period - habit.period) <= max(1, habit.period / 5):
         return True

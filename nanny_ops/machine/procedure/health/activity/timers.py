@@ -1,7 +1,7 @@
 """The jobs that a timer starts so often that a watch can wait for their next run."""
 
 from nanny_ops.machine.procedure.health.logs.repeats import SLOWEST
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 
 #: Seconds for which a run is waited for; systemd may start it a minute after it is due.
 LONGEST_WAIT = SLOWEST + 60
@@ -9,7 +9,7 @@ LONGEST_WAIT = SLOWEST + 60
 _RUN = 5
 
 
-def seconds_until_run(before: Look, first: Look | None, now: Look | None, steady: float) -> float:
+def seconds_until_run(before: Sample, first: Sample | None, now: Sample | None, steady: float) -> float:
     """Return the seconds until the next look for a frequent job; 0 once each has run since the ``first`` look.
 
     One run may find nothing to do, so all that are due within ``steady`` seconds are waited for.

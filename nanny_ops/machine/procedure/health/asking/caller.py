@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure.health.asking import client, questions
 from nanny_ops.machine.procedure.health.asking.client import Exchange, Result
 from nanny_ops.machine.procedure.health.asking.protocols import DNS, TLS
 from nanny_ops.machine.procedure.health.asking.questions import Question
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.target_query import Query
@@ -30,12 +30,12 @@ exec python3 -I -c "$@"
 """
 
 
-def first(context: JobContext, seen: Look) -> dict[str, Answer]:
+def first(context: JobContext, seen: Sample) -> dict[str, Answer]:
     """Return the answers before the patch. Raises MachineError, StepFailed."""
     return _ask(context, questions.choose(seen), seen, seen)
 
 
-def again(context: JobContext, course: Course, seen: Look) -> dict[str, Answer]:
+def again(context: JobContext, course: Course, seen: Sample) -> dict[str, Answer]:
     """Return the present answers of the servers that served before. Raises MachineError, StepFailed.
 
     Each question leaves a line in a log, so a process that has answered well in this watch is not asked again.
@@ -55,7 +55,7 @@ def again(context: JobContext, course: Course, seen: Look) -> dict[str, Answer]:
     return unasked | kept | _ask(context, [question for question in due if question.name not in kept], before, seen)
 
 
-def _ask(context: JobContext, asked: Sequence[Question], before: Look, seen: Look) -> dict[str, Answer]:
+def _ask(context: JobContext, asked: Sequence[Question], before: Sample, seen: Sample) -> dict[str, Answer]:
     exchanges = [question.exchange(before) for question in asked]
     if not exchanges:
         return {}
@@ -91,7 +91,7 @@ def _decode(output: bytes, count: int) -> list[Result]:
     return results
 
 
-def to_answer(question: Question, result: Result, seen: Look) -> Answer:
+def to_answer(question: Question, result: Result, seen: Sample) -> Answer:
     """Return the answer in the client's result. Raises MachineError."""
     protocol, steps = question.protocol, dict[str, Outcome]()
     for name, problem, said in result.steps:
@@ -125,6 +125,6 @@ def _printable(said: str) -> str:
     return masked_text(longest).strip()[:200]
 
 
-def _process(question: Question, seen: Look) -> str:
+def _process(question: Question, seen: Sample) -> str:
     unit = seen.find(question.unit)
     return f"{seen.boot} {unit.pid if unit else 0}"

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from nanny_ops.machine.procedure.health.container import CONTAINER
-from nanny_ops.machine.procedure.health.sample import OK, WARNING, Look
+from nanny_ops.machine.procedure.health.sample import OK, WARNING, Sample
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, manager_of
 from nanny_ops.machine.procedure.health.web import pages, web_ports
 from nanny_ops.machine.procedure.health.web.pages import Page
@@ -36,7 +36,7 @@ class Coverage(NamedTuple):
     unasked_applications: list[str]
 
 
-def of(before: Look) -> Coverage:
+def of(before: Sample) -> Coverage:
     """Return what the look before a patch has asked; each later look asks the same, or finds it lost."""
     ways = _ways(before)
     checks = [f"the check {name}" for name, (code, _) in before.plugins.items() if code in (OK, WARNING)]
@@ -48,7 +48,7 @@ def of(before: Look) -> Coverage:
     return Coverage(sorted(asked + checks), unasked, applications)
 
 
-def new_processes(before: Look, after: Look) -> list[str]:
+def new_processes(before: Sample, after: Sample) -> list[str]:
     """Return the services that ran in both looks with different main processes; none after a reboot."""
     if before.boot != after.boot:
         return []
@@ -58,7 +58,7 @@ def new_processes(before: Look, after: Look) -> list[str]:
     return sorted(name for name in changed if not _UNLISTED.match(name) and "getty" not in name)
 
 
-def _ways(look: Look) -> dict[str, set[str]]:
+def _ways(look: Sample) -> dict[str, set[str]]:
     """Return how each service was asked."""
     ways: dict[str, set[str]] = defaultdict(set)
     fetched = [page for page in pages.choose(look) if page.url in look.pages]
@@ -75,7 +75,7 @@ def _ways(look: Look) -> dict[str, set[str]]:
     return dict(ways)
 
 
-def _shows_its_service(page: Page, look: Look) -> bool:
+def _shows_its_service(page: Page, look: Sample) -> bool:
     """Return whether a page shows more than that a proxy runs, as its redirect to HTTPS or its default page does."""
     state = look.pages[page.url]
     if not pages.serves(state):
@@ -94,7 +94,7 @@ def _shows_its_service(page: Page, look: Look) -> bool:
     return program not in _ROUTERS or (state.startswith(("2", "401")) and not state.endswith(",empty"))
 
 
-def _applications(unasked: list[str], asked: Collection[str], look: Look) -> list[str]:
+def _applications(unasked: list[str], asked: Collection[str], look: Sample) -> list[str]:
     """Return those of the unasked services that the guest seems to be for."""
     asked = [name for name in asked if not _SYSTEM.fullmatch(name)]
     candidates = [name for name in unasked if not _SYSTEM.fullmatch(name)]
@@ -116,6 +116,6 @@ def _applications(unasked: list[str], asked: Collection[str], look: Look) -> lis
     return found
 
 
-def _is_own(name: str, look: Look) -> bool:
+def _is_own(name: str, look: Sample) -> bool:
     """Return whether a service was added by the guest's owner, and is no part of the distribution."""
     return name.startswith((CONTAINER, SUPERVISED)) or bool(manager_of(name)) or look.has("own", name)

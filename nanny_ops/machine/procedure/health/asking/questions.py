@@ -16,7 +16,7 @@ from nanny_ops.machine.procedure.health.asking.protocols import (
     resolver_steps,
     zone_steps,
 )
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.web import pages
 
 #: Maximum number of questions in a look, and of zones that a DNS server is asked for.
@@ -48,7 +48,7 @@ class Question:
             return f"{name} for the network"
         return f"{name} for {self.site}" if self.site else name
 
-    def exchange(self, before: Look) -> Exchange:
+    def exchange(self, before: Sample) -> Exchange:
         """Return the exchange; a DNS server is asked for the zones that it had before the patch."""
         protocol, number = self.protocol, int(self.port.name[4:])
         is_tls = protocol is TLS or number in protocol.tls_ports
@@ -57,7 +57,7 @@ class Question:
             steps = self._dns_steps(before)
         return Exchange(self.address, number, steps, protocol.goodbye, protocol.is_udp, is_tls, self.site)
 
-    def _dns_steps(self, before: Look) -> list[Step]:
+    def _dns_steps(self, before: Sample) -> list[Step]:
         program = self.unit if self.port.program == "systemd" else self.port.program
         zones = zone_steps(self._own(before.fields("zone", 2)))
         # A secondary zone may be away for the sake of its primary, so its step is no firm evidence.
@@ -72,7 +72,7 @@ class Question:
         return [zone for zone in names if _ZONE.fullmatch(zone)][:MAX_ZONES]
 
 
-def choose(look: Look) -> list[Question]:
+def choose(look: Sample) -> list[Question]:
     """Return the questions for the ports whose protocol is known, and for the certificates of the pages."""
     known = [*_known(look)]
     known += [other for question in known for other in _from_the_network(question, look)]
@@ -82,7 +82,7 @@ def choose(look: Look) -> list[Question]:
     return found[:MAX_QUESTIONS]
 
 
-def knocks(before: Look, now: Look) -> list[Question]:
+def knocks(before: Sample, now: Sample) -> list[Question]:
     """Return a connection without a byte for each other port that has no clients, and had none.
 
     It stays in the port's queue if nobody accepts it. A port with a client is left alone, since some servers drop
@@ -99,12 +99,12 @@ def knocks(before: Look, now: Look) -> list[Question]:
     return [question for question in found if _is_harmless(question, now)][:MAX_QUESTIONS]
 
 
-def protocol_of(port: Item, look: Look) -> Protocol | None:
+def protocol_of(port: Item, look: Sample) -> Protocol | None:
     """Return the protocol that a port is known to speak."""
     return next((question.protocol for question in _known(look) if question.port == port), None)
 
 
-def _known(look: Look) -> Iterator[Question]:
+def _known(look: Sample) -> Iterator[Question]:
     for port in look.served.items:
         if port.kind != "port" or _is_cluster_bus(port, look):
             continue
@@ -116,7 +116,7 @@ def _known(look: Look) -> Iterator[Question]:
                 yield Question(protocol, port, unit, pages.local_address(port))
 
 
-def _is_cluster_bus(port: Item, look: Look) -> bool:
+def _is_cluster_bus(port: Item, look: Sample) -> bool:
     """Return whether a port is the one on which Redis speaks only to the other members of its cluster."""
     if not re.fullmatch(REDIS_SERVERS, port.program):
         return False
@@ -133,7 +133,7 @@ def _has_port(protocol: Protocol, port: Item, unit: str) -> bool:
     return protocol.on_any_port and bool(unit) and not (protocol.name == "SSH" and port.on_loopback)
 
 
-def _from_the_network(question: Question, look: Look) -> Iterator[Question]:
+def _from_the_network(question: Question, look: Sample) -> Iterator[Question]:
     """Yield the same question at the target's own address, since a server may come to answer only loopback."""
     hosts = set(question.port.state.split(","))
     listens = bool(hosts & {"0.0.0.0", "::", look.address})  # noqa: S104  nothing is bound
@@ -141,7 +141,7 @@ def _from_the_network(question: Question, look: Look) -> Iterator[Question]:
         yield replace(question, address=look.address, is_from_network=True)
 
 
-def _is_harmless(question: Question, look: Look) -> bool:
+def _is_harmless(question: Question, look: Sample) -> bool:
     """Return whether nobody would count the connection against its source; guards trust loopback unless told not to."""
     is_loopback = question.address.startswith(("127.", "::1"))
     if question.protocol.counted_by == "server":

@@ -17,8 +17,8 @@ from nanny_ops.machine.procedure.health.finding import (
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, subject
 from nanny_ops.machine.procedure.health.network_reading import DNS, SUBJECTS, Address, Network
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.protocol.patch_report import Suspect
 
 _NETWORK, _ROUTE, _RESOLVER = "the network", "the default route", "the name resolution"
@@ -31,7 +31,7 @@ _KERNELS = r"linux-(image|modules)-.+|kernel(-core|-modules.*)?|linux(-lts|-virt
 _RESOLVERS = r"systemd-resolved|libnss-.+|resolvconf|openresolv|dnsmasq.*|unbound"
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     network = look.network
     yield Observation("address", _NETWORK, "is read", network.is_read)
     yield Observation("address", _NETWORK, "IPv4", any(address.device for address in network.addresses))
@@ -44,7 +44,7 @@ def _observe(look: Look) -> Iterator[Observation]:
     yield Observation("resolver", _RESOLVER, "is reached", not are_silent)
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     before, now, item = scene.before.network, scene.now.network, subject(lost)
     if not now.is_read:
         return unknown(item, "can no longer be read", WRONG) if lost.seen.ability == "is read" else None
@@ -84,7 +84,7 @@ def _why_gone(text: str, before: Network, now: Network) -> str:
     return ""
 
 
-def _new_leases(scene: Scene) -> Iterator[Finding]:
+def _new_leases(scene: SampleContext) -> Iterator[Finding]:
     before, now = scene.before.network, scene.now.network
     for old in before.addresses:
         if old.is_static or not old.device or any(new.text == old.text for new in now.addresses):

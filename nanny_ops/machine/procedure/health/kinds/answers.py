@@ -15,13 +15,13 @@ from nanny_ops.machine.procedure.health.finding import (
     unknown,
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, emptied, subject
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 
 _FAILOVER = re.compile(r"patroni|repmgr|pgautofailover|-sentinel|pacemaker|maxscale|orchestrator")
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for name, answer in look.all_answers.items():
         yield from answer.observe(name)
     # Only its log tells that a broker blocks its publishers; the handshake succeeds all the same.
@@ -29,7 +29,7 @@ def _observe(look: Look) -> Iterator[Observation]:
         yield Observation("service", name, "accepts publishers", state == "accepted")
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     name = lost.seen.name
     if lost.seen.kind == "service":
         predicate = "blocks all publishers, with an alarm on memory or disk space"
@@ -43,14 +43,14 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return _finding(scene.before, name, worse) if worse else None
 
 
-def _certificates(scene: Scene) -> Iterator[Finding]:
+def _certificates(scene: SampleContext) -> Iterator[Finding]:
     for name, old in scene.before.answers.items():
         present = scene.now.answers.get(name)
         if present and old.serves and (worse := present.worse_certificate(old, scene.now.time)):
             yield _finding(scene.before, name, worse)
 
 
-def _finding(before: Look, name: str, worse: Worsening) -> Finding:
+def _finding(before: Sample, name: str, worse: Worsening) -> Finding:
     old = before.all_answers[name]
     weight: Weight = "lost"
     if worse.is_firm:

@@ -21,8 +21,8 @@ from nanny_ops.machine.procedure.health.finding import (
 )
 from nanny_ops.machine.procedure.health.kinds import services
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, subject
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 
 #: Seconds after which a container that still runs is taken for a service, whatever its settings.
 LASTING = 6 * 3600
@@ -32,7 +32,7 @@ RESTART = 120
 DOCKER = Item("service", "docker.service", "")
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for name, container in look.containers.items():
         if container.is_up:
             yield Observation("service", name, "runs")
@@ -43,7 +43,7 @@ def _observe(look: Look) -> Iterator[Observation]:
             yield Observation("service", name, "ends well", container.active != "failed")
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     item = subject(lost)
     old, present = scene.before.containers[item.name], scene.now.containers.get(item.name)
     if _unsettled(scene, old) or lost.seen.ability == "healthy":  # a check that has only begun anew has not failed
@@ -59,7 +59,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return _closed_ports(scene, item, old, present)
 
 
-def _remarks(scene: Scene) -> Iterator[Finding]:
+def _remarks(scene: SampleContext) -> Iterator[Finding]:
     for old in scene.before.containers.values():
         if finding := _unsettled(scene, old) or _as_service(scene, old):
             yield finding
@@ -68,12 +68,12 @@ def _remarks(scene: Scene) -> Iterator[Finding]:
         yield unknown(DOCKER, "did not answer before the patch, so its containers are not compared", 0)
 
 
-def _as_service(scene: Scene, old: Container) -> Finding | None:
+def _as_service(scene: SampleContext, old: Container) -> Finding | None:
     item, present = scene.before.served.find("service", old.name), scene.now.containers.get(old.name)
     return services.unsettled(scene, item, present) if item and present and present.is_alive else None
 
 
-def _unsettled(scene: Scene, old: Container) -> Finding | None:
+def _unsettled(scene: SampleContext, old: Container) -> Finding | None:
     """Return the finding about a container that crashes or may be starting, so that its state says nothing yet."""
     item, present = Item("service", old.name, ""), scene.now.containers.get(old.name)
     if not old.is_up:
@@ -88,7 +88,7 @@ def _unsettled(scene: Scene, old: Container) -> Finding | None:
     return None
 
 
-def _awaited(scene: Scene) -> str:
+def _awaited(scene: SampleContext) -> str:
     """Return a unit that may yet start containers: the engine's, or one that runs ``docker compose up``."""
     before = scene.before.units
     units = (unit for unit in scene.now.units.values() if unit.is_on_its_way and "restart" not in unit.sub)
@@ -102,7 +102,7 @@ def _failed_job(item: Item, old: Container, present: Container | None) -> Findin
     return loss(item, *_ending(present, was_stopped=False), "firm", ONCE_MORE)
 
 
-def _unhealthy(scene: Scene, item: Item, old: Container) -> Finding:
+def _unhealthy(scene: SampleContext, item: Item, old: Container) -> Finding:
     # If no container was restarted, the check more likely fails for a reason outside the guest.
     is_ours = any(name.startswith(CONTAINER) for name in scene.course.up_since)
     weight: Weight = "weak"
@@ -111,7 +111,7 @@ def _unhealthy(scene: Scene, item: Item, old: Container) -> Finding:
     return replace(loss(item, "failed", "fails its healthcheck", weight, RETRYING), explains=True)
 
 
-def _closed_ports(scene: Scene, item: Item, old: Container, present: Container) -> Finding | None:
+def _closed_ports(scene: SampleContext, item: Item, old: Container, present: Container) -> Finding | None:
     """Return the finding about ports inside a container; a published one accepts connections even without them."""
     closed = old.listens - present.listens
     if not closed or not scene.course.is_new(present, scene.now):
@@ -123,7 +123,7 @@ def _closed_ports(scene: Scene, item: Item, old: Container, present: Container) 
     return replace(loss(item, "gone", f"no longer listens on TCP port {ports}", weight, patience), explains=True)
 
 
-def _down(scene: Scene, item: Item, old: Container, present: Container | None) -> Finding:
+def _down(scene: SampleContext, item: Item, old: Container, present: Container | None) -> Finding:
     """Return the finding about a container that has ended, was removed, or went with the engine."""
     is_service = old.serves or scene.before.time - old.started > LASTING
     has_failed = present is not None and (present.exit_status != 0 or bool(present.error))
@@ -150,7 +150,7 @@ def _down(scene: Scene, item: Item, old: Container, present: Container | None) -
     return loss(item, how, predicate, "weak", SILENT if is_service else ONCE_MORE)  # a backup may have stopped it
 
 
-def _went_with_the_engine(scene: Scene, present: Container | None) -> bool:
+def _went_with_the_engine(scene: SampleContext, present: Container | None) -> bool:
     before, now = scene.before.engine, scene.now.engine
     if now is None:
         return True

@@ -7,15 +7,15 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, Finding, Weight, loss
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, subject
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.unit import Unit
 
 #: Units whose start runs no job.
 _NO_JOBS = (".mount", ".socket", ".path")
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for name, unit in look.units.items():
         if unit.is_up or unit.active == "failed":
             yield Observation(unit.kind, name, "active", unit.is_up)
@@ -23,7 +23,7 @@ def _observe(look: Look) -> Iterator[Observation]:
             yield Observation(unit.kind, name, "steady", unit.is_up)
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     item = subject(lost)
     old, unit = scene.before.units[item.name], scene.now.find(item.name)
     if unit is None or not old.file_state or scene.before.served.find(item.kind, item.name):
@@ -36,7 +36,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return None
 
 
-def _failed_runs(scene: Scene) -> Iterator[Finding]:
+def _failed_runs(scene: SampleContext) -> Iterator[Finding]:
     """Yield the units that were idle or unknown before the patch, and have failed since."""
     for item in scene.new:
         if (
@@ -50,7 +50,7 @@ def _failed_runs(scene: Scene) -> Iterator[Finding]:
             yield _failed_job(scene, Item("service", name, "failed", unit=name), job)
 
 
-def _arrival(scene: Scene, item: Item) -> Finding | None:
+def _arrival(scene: SampleContext, item: Item) -> Finding | None:
     """Return the finding about a service that did not run before the patch and has failed since."""
     old, unit = scene.before.units.get(item.name), scene.now.units.get(item.name)
     patience = RETRYING if unit is not None and unit.is_on_its_way else ONCE_MORE
@@ -64,7 +64,7 @@ def _arrival(scene: Scene, item: Item) -> Finding | None:
     return loss(item, "failed", "has failed", "weak", patience)
 
 
-def _is_new_rival(scene: Scene, name: str) -> bool:
+def _is_new_rival(scene: SampleContext, name: str) -> bool:
     """Return whether the update has enabled a service that will compete with another for its port at a boot."""
     old = scene.before.find(name)
     if not scene.now.has("port_in_use", name) or scene.booted or (old is not None and old.at_boot):
@@ -78,13 +78,13 @@ def _is_new_rival(scene: Scene, name: str) -> bool:
     return True
 
 
-def _failed_job(scene: Scene, item: Item, unit: Unit) -> Finding:
+def _failed_job(scene: SampleContext, item: Item, unit: Unit) -> Finding:
     # Its first failure may only have met the update, so a later run has to fail too.
     has_failed_again = unit.started > (scene.course.first or scene.now).time
     return loss(item, "failed", "has failed", "lost" if has_failed_again else "weak", RETRYING)
 
 
-def _has_just_run_well(scene: Scene, old: Unit) -> bool:
+def _has_just_run_well(scene: SampleContext, old: Unit) -> bool:
     """Return whether a unit that has run since the patch had also run well just before it."""
     return old.result == "success" and bool(old.ended) and scene.before.time - old.ended < RETRYING
 

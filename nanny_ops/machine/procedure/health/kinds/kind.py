@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from nanny_ops.diagnosis.comparison import Loss, Observation, compare, usual
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.finding import Finding
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.suppressions import Excuse
 
 
@@ -16,16 +16,16 @@ class Kind:
     """What a kind reads in a look, and what its losses mean."""
 
     #: Yields what the subjects can and cannot do in one look.
-    observe: Callable[[Look], Iterable[Observation]] = lambda _look: ()
+    observe: Callable[[Sample], Iterable[Observation]] = lambda _look: ()
     #: Gives a loss its words, weight and patience; None if the circumstances explain it.
-    weigh: Callable[[Scene, Loss], Finding | None] = lambda _scene, _lost: None
+    weigh: Callable[[SampleContext, Loss], Finding | None] = lambda _scene, _lost: None
     #: These yield findings that are no lost ability of one look, such as a start in progress or a crash loop.
-    remarks: tuple[Callable[[Scene], Iterable[Finding]], ...] = ()
+    remarks: tuple[Callable[[SampleContext], Iterable[Finding]], ...] = ()
     excuses: tuple[Excuse, ...] = ()
     #: For each tag of a row whose last field quotes the target: the function that takes the quote out of that field.
     quotes: Mapping[str, Callable[[str], str]] = field(default_factory=dict)
 
-    def find(self, scene: Scene) -> Iterator[Finding]:
+    def find(self, scene: SampleContext) -> Iterator[Finding]:
         """Yield the findings of a look, before any excuse."""
         for lost in compare(usual(self.observe(scene.before)), self.observe(scene.now)):
             if finding := self.weigh(scene, lost):

@@ -12,8 +12,8 @@ from nanny_ops.machine.procedure.health.finding import (
     loss,
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, emptied
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.web import pages
 
 #: Errors in the journal of one look that count; as many in the hour before the patch show that they are usual.
@@ -24,20 +24,20 @@ ERRING, SLOWEST = 30, 60
 _OF_STRANGERS = re.compile(r"sshd?(\.|$)|fail2ban|crowdsec")
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for name, count in look.errors.items():
         yield Observation("service", name, "logs no errors", count < ERRORS)
     for path in look.erring:
         yield Observation("log", path, "logs no errors", works=False)
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     if lost.seen.kind == "log":
         return _of_file(scene, lost.seen.name)
     return _of_journal(scene, lost.seen.name)
 
 
-def _of_journal(scene: Scene, name: str) -> Finding | None:
+def _of_journal(scene: SampleContext, name: str) -> Finding | None:
     item = scene.before.served.find("service", name)
     # If the patch has restarted nothing, the errors are not put down to it.
     if item is None or not item.works or not scene.before.has_journal or not scene.course.up_since:
@@ -45,7 +45,7 @@ def _of_journal(scene: Scene, name: str) -> Finding | None:
     return loss(item, "changed", "keeps logging errors, unlike before the patch", "weak", RETRYING)
 
 
-def _of_file(scene: Scene, path: str) -> Finding | None:
+def _of_file(scene: SampleContext, path: str) -> Finding | None:
     course, before, now = scene.course, scene.before, scene.now
     if not course.up_since or not before.has("signs") or path not in course.erring_at:
         return None
@@ -61,7 +61,7 @@ def _of_file(scene: Scene, path: str) -> Finding | None:
     return loss(owner, "changed", f"keeps writing errors to {path}, unlike before the patch", "weak", RETRYING)
 
 
-def _slow_errors(scene: Scene) -> Iterator[Finding]:
+def _slow_errors(scene: SampleContext) -> Iterator[Finding]:
     """Yield the services that have logged three errors since the patch, while the next one is not overdue."""
     for name, times in scene.now.error_times.items():
         are_new = times.third_last > scene.before.time and scene.before.errors.get(name, 0) < ERRORS
@@ -70,7 +70,7 @@ def _slow_errors(scene: Scene) -> Iterator[Finding]:
             yield finding
 
 
-def _decisive_lines(scene: Scene) -> Iterator[Finding]:
+def _decisive_lines(scene: SampleContext) -> Iterator[Finding]:
     if scene.before.has("signs"):
         yield from permanent_errors.find(scene.course, scene.now)
     yield from requests.find(scene.before, scene.now, scene.course.up_since)

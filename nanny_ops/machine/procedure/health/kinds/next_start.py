@@ -10,15 +10,15 @@ from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding, loss
 from nanny_ops.machine.procedure.health.kinds.containers import DOCKER
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, subject
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.unit import Unit
 
 #: The name under which the first process is checked.
 _INIT = "init"
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for name, unit in look.units.items():
         if unit.is_up and unit.file_state:
             yield Observation(unit.kind, name, "loaded", unit.load == "loaded")
@@ -27,7 +27,7 @@ def _observe(look: Look) -> Iterator[Observation]:
         yield Observation("service", name, f"starts: {test}", not problem, quote=problem)
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     item = subject(lost)
     if lost.seen.ability in ("loaded", "enabled"):
         unit = scene.now.find(item.name)
@@ -38,7 +38,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return _cannot_start(scene, item.name, lost.seen.quote)
 
 
-def _of_unit_file(scene: Scene, item: Item, old: Unit, unit: Unit) -> Finding | None:
+def _of_unit_file(scene: SampleContext, item: Item, old: Unit, unit: Unit) -> Finding | None:
     """Return the finding about a unit that is up, but that the next boot would not start."""
     if unit.load != "loaded" and old.load == "loaded" and scene.before.served.find(item.kind, item.name):
         if profile.successor(item, scene.before.served.items, scene.now.served, scene.new):
@@ -49,7 +49,7 @@ def _of_unit_file(scene: Scene, item: Item, old: Unit, unit: Unit) -> Finding | 
     return None
 
 
-def _cannot_start(scene: Scene, name: str, problem: str) -> Finding:
+def _cannot_start(scene: SampleContext, name: str, problem: str) -> Finding:
     if name != _INIT and scene.now.served.find("service", name) is None:
         how = "would not start when it is called"
     elif scene.has_new_process(name):
@@ -60,7 +60,7 @@ def _cannot_start(scene: Scene, name: str, problem: str) -> Finding:
     return replace(loss(Item("service", name, ""), "cannot_start", predicate, "lost", ONCE_MORE), line=problem)
 
 
-def _misfits(scene: Scene) -> Iterator[Finding]:
+def _misfits(scene: SampleContext) -> Iterator[Finding]:
     """Yield the services with a compiled module that no longer fits the ABI of its runtime; see ``runtimes.sh``."""
     built_for = {}
     for name, package, _path, stamp, abi, fits in scene.before.fields("native", 6):
@@ -78,7 +78,7 @@ def _misfits(scene: Scene) -> Iterator[Finding]:
             yield _cannot_start(scene, name, f"its module {path} was not built for {runtime} now")
 
 
-def _engine(scene: Scene) -> Iterator[Finding]:
+def _engine(scene: SampleContext) -> Iterator[Finding]:
     if problem := scene.now.proof:
         predicate = f"runs, but can no longer start a container: {problem.rstrip('.')}"
         yield loss(DOCKER, "cannot_start", predicate, "lost", ONCE_MORE)

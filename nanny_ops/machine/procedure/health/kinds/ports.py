@@ -20,8 +20,8 @@ from nanny_ops.machine.procedure.health.finding import (
 )
 from nanny_ops.machine.procedure.health.kinds import web_pages
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 
 #: Services whose listeners belong to the jobs and logins that they run.
@@ -33,13 +33,13 @@ _RETIRED = re.compile(
 )
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for item in look.served.items:
         if item.kind != "service":
             yield from profile.observe(item)
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     change = scene.change_of(lost)
     if change is None or _is_named_after_process(change.item, scene.before):
         return None
@@ -57,7 +57,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return finding
 
 
-def _notes(scene: Scene) -> Iterator[Finding]:
+def _notes(scene: SampleContext) -> Iterator[Finding]:
     """Yield the differences that are no loss, such as a port with another owner or a new database cluster."""
     before, now = scene.before.served, scene.now.served
     changes = [profile.drift(item, now.find(item.kind, item.name)) for item in before.items]
@@ -65,7 +65,7 @@ def _notes(scene: Scene) -> Iterator[Finding]:
     yield from (Finding(change, "note") for change in (*changes, *profile.uncompared(before, now)) if change)
 
 
-def _of_timer(scene: Scene, change: Change) -> Finding:
+def _of_timer(scene: SampleContext, change: Change) -> Finding:
     """Return the finding about a timer that has stopped."""
     old, unit = scene.before.units.get(change.item.name), scene.now.find(change.item.name)
     if old is None or not old.is_enabled or scene.has_new_unit:
@@ -73,7 +73,7 @@ def _of_timer(scene: Scene, change: Change) -> Finding:
     return Finding(change, "lost", ONCE_MORE, startable=unit is not None and unit.is_enabled)
 
 
-def _of_listener(scene: Scene, change: Change) -> Finding:
+def _of_listener(scene: SampleContext, change: Change) -> Finding:
     item = change.item
     # UDP ports and Unix sockets also come and go in a sound service, so their loss is no firm evidence.
     is_tcp = item.name.startswith("tcp/")
@@ -95,7 +95,7 @@ def _of_listener(scene: Scene, change: Change) -> Finding:
     return _of_unopened_listener(scene, change, "firm" if weight == "firm" else "lost")
 
 
-def _of_drawn_port(scene: Scene, port: Item, finding: Finding) -> Finding:
+def _of_drawn_port(scene: SampleContext, port: Item, finding: Finding) -> Finding:
     """Return the finding about a closed port whose service has opened another, perhaps one drawn at random."""
     ports = scene.course.ports
     if port.unit in ports.drawing:
@@ -108,14 +108,14 @@ def _of_drawn_port(scene: Scene, port: Item, finding: Finding) -> Finding:
     return finding
 
 
-def _of_job_or_login(scene: Scene, change: Change) -> Finding:
+def _of_job_or_login(scene: SampleContext, change: Change) -> Finding:
     """Return the finding about the listener of a program that cron or a user had started."""
     if scene.booted:  # the reboot has ended it, and nothing starts it again
         return Finding(change, "weak", WRONG)
     return note(change.item, "gone", "is closed; it belonged to a job or a login")
 
 
-def _of_moved_local_listener(scene: Scene, change: Change) -> Finding:
+def _of_moved_local_listener(scene: SampleContext, change: Change) -> Finding:
     """Return the finding about a local listener with a new name, such as PHP's socket with the version in it."""
     if _is_proxied(scene, change.item):  # the front page may work, since the proxy passes only some paths
         return loss(change.item, "gone", "is closed, but a proxy still passes requests to it", "lost", WRONG)
@@ -124,7 +124,7 @@ def _of_moved_local_listener(scene: Scene, change: Change) -> Finding:
     return Finding(change, "weak", WRONG)
 
 
-def _of_unopened_listener(scene: Scene, change: Change, weight: Weight) -> Finding:
+def _of_unopened_listener(scene: SampleContext, change: Change, weight: Weight) -> Finding:
     """Return the finding about a listener that a restarted service has not opened again."""
     name = change.item.unit
     now = scene.now
@@ -141,7 +141,7 @@ def _of_unopened_listener(scene: Scene, change: Change, weight: Weight) -> Findi
     return Finding(change, weight, max(SILENT, start_timeout), explains=True)
 
 
-def _is_named_after_process(item: Item, look: Look) -> bool:
+def _is_named_after_process(item: Item, look: Sample) -> bool:
     """Return whether a socket has its service's PID in its name; the profile keeps the short PIDs of a fresh boot."""
     owner = look.find(item.unit)
     if item.kind != "socket" or owner is None:
@@ -149,7 +149,7 @@ def _is_named_after_process(item: Item, look: Look) -> bool:
     return str(owner.pid) in re.findall(r"[._/-](\d\d)(?=[._/-]|$)", item.name)
 
 
-def _was_restarted(scene: Scene, name: str) -> bool:
+def _was_restarted(scene: SampleContext, name: str) -> bool:
     """Return whether a service has another main process than before the patch, or may have."""
     now = scene.now
     units = [now.find(name)]
@@ -158,14 +158,14 @@ def _was_restarted(scene: Scene, name: str) -> bool:
     return any(unit is None or not unit.pid or scene.course.is_new(unit, now) for unit in units)
 
 
-def _is_proxied(scene: Scene, port: Item) -> bool:
+def _is_proxied(scene: SampleContext, port: Item) -> bool:
     """Return whether a proxy still passes to a closed port, and to none that its owner has opened instead."""
     proxied = scene.now.proxied_ports
     opened = {other.name for other in scene.new if profile.same_owner(port, other)}
     return port.name in proxied and proxied.isdisjoint(opened)
 
 
-def _has_moved(scene: Scene, item: Item) -> bool:
+def _has_moved(scene: SampleContext, item: Item) -> bool:
     """Return whether the owner of a listener has opened another that it did not have before the patch."""
     opened = [other for other in scene.new if other.kind in _LISTENERS]
     return any(profile.same_owner(item, other) for other in opened)

@@ -19,8 +19,8 @@ from nanny_ops.machine.procedure.health.finding import (
 )
 from nanny_ops.machine.procedure.health.kinds import user_managers
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import RECENT, Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import RECENT, SampleContext
 from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.protocol.text.plural import counted
 
@@ -32,7 +32,7 @@ FLAPPING = 120
 START = 10
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for item in look.services:
         if not item.name.startswith(CONTAINER):
             yield Observation("service", item.name, "runs")
@@ -41,7 +41,7 @@ def _observe(look: Look) -> Iterator[Observation]:
             yield Observation("service", item.name, "steady", unit.restarts < 2 or look.time - unit.started >= RECENT)
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     # Whether a service is steady again proves a repair. The watch counts the restarts itself.
     if lost.seen.ability != "runs" or (change := scene.change_of(lost)) is None:
         return None
@@ -56,7 +56,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return _down(scene, item, old, scene.now.find(item.name))
 
 
-def _of_process(scene: Scene, change: Change, old: Unit | None) -> Finding | None:
+def _of_process(scene: SampleContext, change: Change, old: Unit | None) -> Finding | None:
     """Return the finding about a service of which only the process was known, by its PID file."""
     # Releases up to 0.5.0 have named a service of OpenRC after its PID file.
     heirs = [scene.now.find(new.name) for new in scene.new if new.works and new.program == change.item.program]
@@ -66,7 +66,7 @@ def _of_process(scene: Scene, change: Change, old: Unit | None) -> Finding | Non
     return Finding(change, "firm" if change.lost else "note", 2 * ONCE_MORE, startable=may_start)
 
 
-def _down(scene: Scene, item: Item, old: Unit, unit: Unit | None) -> Finding:
+def _down(scene: SampleContext, item: Item, old: Unit, unit: Unit | None) -> Finding:
     """Return the finding about a service that has failed or stopped."""
     listened = any(other.unit == item.name for other in scene.before.served.items if other.kind != "service")
     is_service = listened or old.restarts_itself or old.at_boot
@@ -93,7 +93,7 @@ def _down(scene: Scene, item: Item, old: Unit, unit: Unit | None) -> Finding:
     return loss(item, how, predicate, weight, ONCE_MORE, startable=may_start and can_start)
 
 
-def _was_cut_off(scene: Scene, old: Unit, unit: Unit) -> bool:
+def _was_cut_off(scene: SampleContext, old: Unit, unit: Unit) -> bool:
     """Return whether an enabled service that has ended without a failure is no finished job."""
     if not old.is_enabled or old.is_at_work or scene.has_new_unit:
         return False
@@ -102,7 +102,7 @@ def _was_cut_off(scene: Scene, old: Unit, unit: Unit) -> bool:
     return scene.before.time - old.started > RECENT or (scene.course.is_new(unit, scene.now) and not scene.booted)
 
 
-def _present_unit(scene: Scene, item: Item) -> Unit | None:
+def _present_unit(scene: SampleContext, item: Item) -> Unit | None:
     """Return the unit of a service that runs or starts, or else its successor, such as that of ``php8.2-fpm``."""
     unit = scene.now.find(item.name)
     if unit is not None and unit.is_alive:
@@ -123,7 +123,7 @@ def _resembles(item: Item, other: Item) -> bool:
     return other.kind == "service" and other.works and is_alike
 
 
-def _survivors(scene: Scene) -> Iterator[Finding]:
+def _survivors(scene: SampleContext) -> Iterator[Finding]:
     """Yield the services that are not down, but are starting, crash, or have another name."""
     for item in scene.before.services:
         if item.name.startswith(CONTAINER):
@@ -140,7 +140,7 @@ def _survivors(scene: Scene) -> Iterator[Finding]:
                 yield note(item, "replaced", f"was replaced by {unit.name}")
 
 
-def unsettled(scene: Scene, item: Item, unit: Unit) -> Finding | None:
+def unsettled(scene: SampleContext, item: Item, unit: Unit) -> Finding | None:
     """Return the finding about a service that runs or is starting, such as a crash loop; None if it is well."""
     if finding := _crashing(scene, item, unit):
         return finding
@@ -155,7 +155,7 @@ def unsettled(scene: Scene, item: Item, unit: Unit) -> Finding | None:
     return None
 
 
-def _crashing(scene: Scene, item: Item, unit: Unit) -> Finding | None:
+def _crashing(scene: SampleContext, item: Item, unit: Unit) -> Finding | None:
     """Return the finding about a service that ends again and again, unless it has stayed up since."""
     count, old = scene.course.restarts[unit.name], scene.before.units.get(item.name)
     was_unsteady = old is not None and scene.was_unsteady(old)

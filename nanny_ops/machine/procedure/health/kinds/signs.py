@@ -8,8 +8,8 @@ from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, WRONG, Finding, loss, note
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.health.web import pages
 from nanny_ops.protocol.text.plural import counted
@@ -18,7 +18,7 @@ from nanny_ops.protocol.text.plural import counted
 VISITORS = 2
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for item in look.services:
         if item.state != "starting":
             yield Observation("service", item.name, "up", not _suspended(item.name, look))
@@ -27,7 +27,7 @@ def _observe(look: Look) -> Iterator[Observation]:
         yield Observation("port", name, "has clients", traffic.clients > 0)
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     item = scene.before.served.find(lost.seen.kind, lost.seen.name)
     if item is None or lost.is_absent or not scene.before.has("signs"):
         return None
@@ -40,12 +40,12 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return _of_deserted(scene, item)
 
 
-def _suspended(name: str, look: Look) -> set[int]:
+def _suspended(name: str, look: Sample) -> set[int]:
     """Return the processes of a service that a signal such as SIGSTOP has suspended; systemd calls them running."""
     return {number(pid) for pid, owner in look.fields("stopped", 2) if owner == name}
 
 
-def _of_suspended(item: Item, now: Look) -> Finding | None:
+def _of_suspended(item: Item, now: Sample) -> Finding | None:
     unit = now.find(item.name)
     if unit is None:
         return None
@@ -54,7 +54,7 @@ def _of_suspended(item: Item, now: Look) -> Finding | None:
     return loss(item, "stopped", "has a process that is suspended, with the state T", "weak", WRONG)
 
 
-def _of_deserted(scene: Scene, port: Item) -> Finding | None:
+def _of_deserted(scene: SampleContext, port: Item) -> Finding | None:
     if scene.before.is_node:  # its clients are its neighbours and its guests, which a maintenance takes away
         return None
     if port.name in scene.course.visited or not scene.has_new_process(port.unit):

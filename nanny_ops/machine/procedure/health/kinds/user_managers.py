@@ -5,23 +5,23 @@ from collections.abc import Iterator
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.finding import RETRYING, Finding, loss, note, starting, unknown
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.unit import manager_of
 
 
-def is_missing(name: str, now: Look) -> bool:
+def is_missing(name: str, now: Sample) -> bool:
     """Return whether a look lacks the service of a user; a manager that answers lists even a removed one."""
     return bool(manager_of(name)) and name not in now.units
 
 
-def unread(before: Look, now: Look) -> list[str]:
+def unread(before: Sample, now: Sample) -> list[str]:
     """Return the services that ran, and whose manager runs or starts without telling of them."""
     missing = (item.name for item in before.services if is_missing(item.name, now))
     return [name for name in missing if (manager := now.units.get(manager_of(name))) and manager.is_alive]
 
 
-def _missing(scene: Scene) -> Iterator[Finding]:
+def _missing(scene: SampleContext) -> Iterator[Finding]:
     for item in scene.before.services:
         if not is_missing(item.name, scene.now):
             continue
@@ -36,7 +36,7 @@ def _missing(scene: Scene) -> Iterator[Finding]:
             yield note(item, "gone", "has ended, since its user no longer lingers")
 
 
-def _uncompared(scene: Scene) -> Iterator[Finding]:
+def _uncompared(scene: SampleContext) -> Iterator[Finding]:
     for (name,) in scene.before.fields("user_unread", 1):
         yield unknown(Item("service", name, ""), "did not answer before the patch, so its services are not checked", 0)
     for (name,) in scene.before.fields("lingers", 1):

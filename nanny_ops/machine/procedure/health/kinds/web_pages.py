@@ -8,12 +8,12 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import SILENT, WRONG, Finding, Weight, loss, unknown
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.web import pages, web_ports
 
 
-def _observe(look: Look) -> Iterator[Observation]:
+def _observe(look: Sample) -> Iterator[Observation]:
     for url, state in look.pages.items():
         status, media_type, flaw = pages.parts(state)
         can = {}
@@ -31,7 +31,7 @@ def _observe(look: Look) -> Iterator[Observation]:
         yield from (Observation("page", url, ability, works, value=state) for ability, works in can.items())
 
 
-def _weigh(scene: Scene, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
     before, now, state = scene.before, scene.now, lost.seen.value
     page = next((page for page in pages.choose(before) if page.url == lost.seen.name), None)
     if page is None or lost.seen.ability == "ok":  # that one only sums up the others
@@ -53,7 +53,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     return loss(item, "changed", predicate, weight, SILENT if may_be_loading else WRONG)
 
 
-def _unasked(item: Item, page: pages.Page, before: Look, now: Look) -> Finding | None:
+def _unasked(item: Item, page: pages.Page, before: Sample, now: Sample) -> Finding | None:
     port = next((port for port in web_ports.tcp_ports(now) if port.name == page.port.name), None)
     if port is None and _has_lost_its_high_port(page.port, before, now):
         return loss(item, "gone", "is gone, since its port is closed", "lost", SILENT)
@@ -64,7 +64,7 @@ def _unasked(item: Item, page: pages.Page, before: Look, now: Look) -> Finding |
     return None
 
 
-def _has_lost_its_high_port(port: Item, before: Look, now: Look) -> bool:
+def _has_lost_its_high_port(port: Item, before: Sample, now: Sample) -> bool:
     """Return whether a restarted service has closed a port that the profile leaves out, and drawn none in its place.
 
     Any other closed port is a finding of its own. One on loopback is mostly that of a helper, which comes and goes.
@@ -79,14 +79,14 @@ def _has_lost_its_high_port(port: Item, before: Look, now: Look) -> bool:
     return service is not None and service.works and has <= had
 
 
-def _is_untouched(name: str, before: Look, now: Look) -> bool:
+def _is_untouched(name: str, before: Sample, now: Sample) -> bool:
     """Return whether a service has the same main process as before the patch."""
     old = before.find(name)
     unit = now.find(name)
     return old is not None and unit is not None and old.pid == unit.pid and before.boot == now.boot
 
 
-def _may_be_relayed(page: pages.Page, state: str, before: Look, now: Look) -> bool:
+def _may_be_relayed(page: pages.Page, state: str, before: Sample, now: Sample) -> bool:
     """Return whether the bad answer of a page may come from another machine."""
     is_gateways_error = state.startswith(("502", "504"))
     is_front = web_ports.program_of(page.port, before) in web_ports.FRONTS
@@ -102,7 +102,7 @@ def _may_be_relayed(page: pages.Page, state: str, before: Look, now: Look) -> bo
     return is_gateways_error and is_untouched and page.port.program not in web_ports.WEB_SERVERS
 
 
-def _has_new_image(name: str, before: Look, now: Look) -> bool:
+def _has_new_image(name: str, before: Sample, now: Sample) -> bool:
     old = before.containers.get(name)
     present = now.containers.get(name)
     return old is not None and present is not None and old.image_id != present.image_id

@@ -9,14 +9,14 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.finding import SILENT, WRONG, Finding, loss
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.web import frequent_paths
 
 #: A login that has become necessary, and the answers of a limit on the rate of requests.
 _HARMLESS = frozenset({401, 429, 503})
 
 
-def _failing(scene: Scene) -> Iterator[Finding]:
+def _failing(scene: SampleContext) -> Iterator[Finding]:
     for page in frequent_paths.earlier(scene.before, scene.now):
         status = scene.now.paths.get(page.url)
         if status is None or 0 < status < 400 or status in _HARMLESS:

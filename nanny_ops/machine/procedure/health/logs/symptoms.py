@@ -32,7 +32,7 @@ BURST = 300
 
 
 @dataclass(frozen=True, kw_only=True)
-class Symptom:
+class LogSymptom:
     """The state of one subject; ability, subject and owner identify it."""
 
     ability: Ability
@@ -59,7 +59,7 @@ class Symptom:
 
 def symptoms(
     reading: Reading, stored_before: Iterable[Events] = (), later_patches: Sequence[int] = ()
-) -> list[Symptom]:
+) -> list[LogSymptom]:
     """Return the state of each subject that has events since the patch, the failing ones first.
 
     ``stored_before`` is from an earlier reading, since logs are rotated and a journal may not outlast a reboot.
@@ -76,7 +76,7 @@ def symptoms(
     pairs.sort(key=lambda pair: (_course(pair[1], reading).is_group, -pair[1].counts.bad))
     judged = [(_state(before, events, reading), before, events) for before, events in pairs]
     judged.sort(key=lambda one: one[0] != "fails")
-    found: dict[tuple[str, str, str], Symptom] = {}
+    found: dict[tuple[str, str, str], LogSymptom] = {}
     told = Counter[tuple[str, str]]()
     for state, before, events in judged:
         course = _course(events, reading)
@@ -173,10 +173,10 @@ def _was_brief(exits: Events, reading: Reading) -> bool:
     return counts.last_bad - counts.first_bad < BURST and max(successes, default=0) > counts.last_bad + BURST
 
 
-def _symptom(before: Counts, events: Events, course: Course, state: State) -> Symptom:
+def _symptom(before: Counts, events: Events, course: Course, state: State) -> LogSymptom:
     errors = _errors(events, course)
     text, before_text = _sentences(before, events, course)
-    return Symptom(
+    return LogSymptom(
         ability=cast("Ability", events.signal),
         subject=events.subject,
         owner=events.owner,

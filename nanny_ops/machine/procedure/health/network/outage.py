@@ -11,7 +11,7 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health.finding import Finding, starting
 from nanny_ops.machine.procedure.health.network_reading import DNS, SUBJECTS, Network, Peer
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.dependency import is_service_port
 from nanny_ops.protocol.patch_report import LATENT
@@ -22,7 +22,7 @@ MAX_SERVERS = 6
 SYMPTOMS = ("page", "answer", "check")
 
 
-def with_tries(target: Target, before: Look, seen: Look, findings: Sequence[Finding]) -> Look:
+def with_tries(target: Target, before: Sample, seen: Sample, findings: Sequence[Finding]) -> Sample:
     """Return a look with the answers of other machines; ``findings`` are those of the look before it."""
     old, now = before.network, seen.network
     tries: list[tuple[str, str]] = []

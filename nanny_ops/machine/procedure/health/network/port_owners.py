@@ -8,14 +8,14 @@ from dataclasses import replace
 from nanny_ops.machine.procedure.health import container_suspects, suspects, updater_suspects
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.dependency import DATA_PORTS, is_service_port
 
 MAX_UNITS = 3
 
 
-def record(context: JobContext, baseline: Baseline, now: Look) -> None:
+def record(context: JobContext, baseline: Baseline, now: Sample) -> None:
     """Record them for the patch of a guest that a broken client would roll back; that takes at most one call."""
     if not context.plan.undo_losses or context.plan.verifies or context.is_clone or context.job.vmid is None:
         return
@@ -29,7 +29,7 @@ def record(context: JobContext, baseline: Baseline, now: Look) -> None:
     context.remember(port_owners=owners[: suspects.MAX_SUSPECTS])
 
 
-def serving(look: Look) -> list[str]:
+def serving(look: Sample) -> list[str]:
     """Return the services that have clients, and the databases, whose clients may be idle."""
     network = look.network
     used = {peer.port for peer in network.inbound if is_service_port(peer.port)}

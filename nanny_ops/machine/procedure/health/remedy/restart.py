@@ -7,7 +7,7 @@ from pathlib import Path
 
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, manager_of
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.patch_scripts.assembled import compact, restart_functions
@@ -20,7 +20,7 @@ SECONDS = 120
 _BACKEND = re.compile(r"php[\d.]*-fpm|uwsgi|gunicorn|fcgiwrap")
 
 
-def services_for(finding: Finding, findings: Sequence[Finding], now: Look) -> list[str]:
+def services_for(finding: Finding, findings: Sequence[Finding], now: Sample) -> list[str]:
     """Return the services to restart for one of a look's findings; none if that is useless or may do harm."""
     change = finding.change
     if finding.may_be_drawn or change.how in (*LATENT, "crashing", "unsteady"):
@@ -36,7 +36,7 @@ def services_for(finding: Finding, findings: Sequence[Finding], now: Look) -> li
     return [name for name in names if _runs(name, now) and is_harmless(name, findings, now)]
 
 
-def is_harmless(name: str, findings: Sequence[Finding], now: Look) -> bool:
+def is_harmless(name: str, findings: Sequence[Finding], now: Sample) -> bool:
     """Return whether a running service would come back from a restart, with all its data."""
     troubles = {finding.change.how for finding in findings if finding.unit == name}
     # A database that refuses writes may have data only in its memory.
@@ -45,7 +45,7 @@ def is_harmless(name: str, findings: Sequence[Finding], now: Look) -> bool:
     return "cannot_start" not in troubles and not now.checks.get((name, "config_test"))
 
 
-def _runs(name: str, now: Look) -> bool:
+def _runs(name: str, now: Sample) -> bool:
     unit = now.find(name)
     return unit is not None and unit.sub == "running" and not name.startswith(SUPERVISED) and not manager_of(name)
 

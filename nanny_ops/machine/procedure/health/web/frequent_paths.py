@@ -3,7 +3,7 @@
 import re
 from dataclasses import replace
 
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.web import pages, safe_path, web_ports
 from nanny_ops.machine.procedure.health.web.pages import Page
 
@@ -15,7 +15,7 @@ MIN_REQUESTS = 3
 _ASSET = re.compile(r"(?i)\.(css|m?js|map|png|jpe?g|gif|svg|ico|webp|avif|woff|ttf|txt|pdf|zip|gz|iso|deb|rpm)$")
 
 
-def earlier(before: Look, now: Look) -> list[Page]:
+def earlier(before: Sample, now: Sample) -> list[Page]:
     """Return the paths of the look before the patch. That may be forged, so each must be safe, at a present site."""
     found = [
         replace(site, url=url)
@@ -26,7 +26,7 @@ def earlier(before: Look, now: Look) -> list[Page]:
     return found[: MAX_SITES * MAX_PATHS]
 
 
-def sites(look: Look) -> list[Page]:
+def sites(look: Sample) -> list[Page]:
     """Return the requested front pages of web servers, named ones first; no other program has written their logs."""
     asked = [page for page in pages.choose(look) if page.url in look.pages]
     served = [page for page in asked if web_ports.program_of(page.port, look) in web_ports.FRONTS | {"lighttpd"}]

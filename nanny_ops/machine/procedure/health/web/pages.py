@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from nanny_ops.diagnosis.profile import NO_ANSWER, Item
 from nanny_ops.machine.procedure.health.listeners import Site
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.web import web_ports
 
 #: Maximum number of pages, and seconds for each.
@@ -37,7 +37,7 @@ class Page:
     site: str = ""
 
 
-def choose(look: Look) -> list[Page]:
+def choose(look: Sample) -> list[Page]:
     """Return the pages to fetch: that of each web port, then one of each named site, then their other ports."""
     ports = [port for port in web_ports.tcp_ports(look) if scheme_of(port, look)]
     first = [page_at(port, scheme_of(port, look)) for port in ports]
@@ -53,7 +53,7 @@ def choose(look: Look) -> list[Page]:
     return list({page.url: page for page in first + further}.values())[:MAX_PAGES]
 
 
-def scheme_of(port: Item, look: Look) -> str:
+def scheme_of(port: Item, look: Sample) -> str:
     """Return ``http`` or ``https`` for a port that is asked for pages; empty for any other."""
     if look.schemes and port.name in look.schemes:
         return look.schemes[port.name]
@@ -99,7 +99,7 @@ def parts(state: str) -> list[str]:
     return [*state.split(","), "", ""][:3]
 
 
-def _has_site(port: Item, site: Site, look: Look) -> bool:
+def _has_site(port: Item, site: Site, look: Sample) -> bool:
     """Return whether a site is, or may be, served on a port."""
     if site.name == "localhost":  # only a handshake needs that name; without one, it is the default page
         if not site.pid or scheme_of(port, look) != "https":
@@ -114,7 +114,7 @@ def _has_site(port: Item, site: Site, look: Look) -> bool:
     return not site.ports or listener.inner_port in site.ports
 
 
-def _page_of_site(site: Site, port: Item, look: Look) -> Page:
+def _page_of_site(site: Site, port: Item, look: Sample) -> Page:
     # A handshake cannot name an address, so a server chooses the certificate by the one that is called.
     is_own_address = site.name == look.address and not port.on_loopback
     return page_at(port, scheme_of(port, look), site.name, look.address if is_own_address else "")

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.listeners import Listener
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 
 #: Programs that serve HTTP on any port, and those that have other protocols too.
 WEB_SERVERS = frozenset(
@@ -39,7 +39,7 @@ KERNEL_PORTS = range(32_768, 61_000)
 _CADDY_ADMIN = 2019
 
 
-def tcp_ports(look: Look) -> list[Item]:
+def tcp_ports(look: Sample) -> list[Item]:
     """Return the TCP ports of the profile, and those of services and containers in :data:`KERNEL_PORTS`."""
     found = []
     for port in look.served.items:
@@ -62,7 +62,7 @@ def tcp_ports(look: Look) -> list[Item]:
     return found
 
 
-def listener_of(port: Item, look: Look) -> Listener | None:
+def listener_of(port: Item, look: Sample) -> Listener | None:
     """Return the process behind a port; None if it is unknown, or if two programs share the number."""
     found = [listener for listener in look.listeners if f"tcp/{listener.port}" == port.name]
     if len({(listener.program, listener.unit) for listener in found}) != 1:
@@ -70,7 +70,7 @@ def listener_of(port: Item, look: Look) -> Listener | None:
     return found[0]
 
 
-def program_of(port: Item, look: Look) -> str:
+def program_of(port: Item, look: Sample) -> str:
     """Return the program that answers on a port, also if Docker's proxy stands before it."""
     listener = listener_of(port, look)
     return listener.program if listener else port.program
@@ -81,7 +81,7 @@ def needs_evidence(listener: Listener) -> bool:
     return listener.program not in FRONTS and not _NO_HTTP.fullmatch(listener.program)
 
 
-def is_known(port: Item, look: Look) -> bool:
+def is_known(port: Item, look: Sample) -> bool:
     """Return whether the program or the number of a port says that it speaks HTTP."""
     number = int(port.name[4:])
     listener = listener_of(port, look)
@@ -96,7 +96,7 @@ def is_known(port: Item, look: Look) -> bool:
     return port.program in WEB_SERVERS and not _may_carry_another_protocol(port.program, number, look)
 
 
-def is_likely(port: Item, look: Look) -> bool:
+def is_likely(port: Item, look: Sample) -> bool:
     """Return whether the evidence on its process allows a first request to a port."""
     listener = listener_of(port, look)
     # Docker's own programs have a web server, but only pass a published port on.
@@ -127,7 +127,7 @@ def _is_private(listener: Listener) -> bool:
     return is_on_loopback and listener.inner_port in KERNEL_PORTS
 
 
-def _may_carry_another_protocol(program: str, number: int, look: Look) -> bool:
+def _may_carry_another_protocol(program: str, number: int, look: Sample) -> bool:
     if program == "caddy" and number == _CADDY_ADMIN:
         return True
     return program in ("nginx", "caddy", "traefik") and look.has("web", "streams")

@@ -5,7 +5,7 @@ import pytest
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.downgrade import arguments
 from nanny_ops.machine.procedure.downgrade.record import Entry
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import Unit
 from tests.unit.machine.procedure.downgrade.apt_guest import AptGuest
 from tests.unit.protocol.test_downgrade import update
@@ -38,7 +38,7 @@ def test_a_service_is_restarted_only_if_it_needs_the_old_version(
     guest.job["argv"], guest.answers["uses"] = ["--restart-services"], f"{unit.name} {use} 1\n"
     context = guest.workflow().context
     context.journal.note(profile_before=["end a"])
-    monkeypatch.setattr(Look, "units", {unit.name: unit})
+    monkeypatch.setattr(Sample, "units", {unit.name: unit})
     assert arguments.to_install(context, ENTRIES)[2:] == ([f"--restart-also={unit.name}"] if is_restarted else [])
 
 

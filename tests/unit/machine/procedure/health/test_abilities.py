@@ -7,14 +7,14 @@ import pytest
 
 from nanny_ops.control.failures.target_damage import Damage
 from nanny_ops.machine.procedure.health import abilities
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.protocol.verdict import TargetVerdict
 from tests.unit.machine.procedure.health.test_baseline_transfer import Node, guest
 
 pytestmark = pytest.mark.safeguard
 
 
-def with_check(code: int) -> Look:
+def with_check(code: int) -> Sample:
     return guest(boot="a", more=[f"plugin\tshop\t{code}\tsaid"])
 
 
@@ -23,7 +23,7 @@ ON_LOOPBACK = replace(WELL, profile_rows=[row.replace("0.0.0.0", "127.0.0.1") fo
 
 
 @pytest.mark.parametrize("broken", [with_check(2), ON_LOOPBACK], ids=["check", "loopback"])
-def test_any_later_check_or_patch_tells_a_repaired_guest_from_a_broken_one(tmp_path: Path, broken: Look) -> None:
+def test_any_later_check_or_patch_tells_a_repaired_guest_from_a_broken_one(tmp_path: Path, broken: Sample) -> None:
     harm = Node(tmp_path / "second", broken).check(Node(tmp_path / "first", WELL).patch())
     damage = Damage.of("op-1", TargetVerdict(level="degraded"), [harm], [])
     for look, is_repaired in ((broken, False), (WELL, True)):

@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure import target_network
 from nanny_ops.machine.procedure.health import baseline_transfer
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.baseline import Baseline
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.watcher import Watcher
 from nanny_ops.machine.procedure.network_probe import Checked
 from nanny_ops.machine.run import ProcessResult
@@ -36,19 +36,19 @@ def unit_row(name: str, state: str = "active running", file: str = "enabled", pi
     return "\t".join(["unit", *map(str, fields), "", "", "", "", "0"])
 
 
-def guest(*, boot: str, pid: int = 5, is_up: bool = True, port: str = "tcp/7000", more: Sequence[str] = ()) -> Look:
+def guest(*, boot: str, pid: int = 5, is_up: bool = True, port: str = "tcp/7000", more: Sequence[str] = ()) -> Sample:
     """Return a look at a guest with one service."""
     state = "active running" if is_up else "failed failed"
     served = [f"service app.service {state.split()[1]} app app.service"]
     served += [f"port {port} 0.0.0.0 app app.service"] if is_up else []
     rows = [f"now\t1795295800\t{boot}", unit_row("app.service", state, pid=pid), "signs", *more]
-    return Look(profile_rows=[*served, "end a"], rows=rows)
+    return Sample(profile_rows=[*served, "end a"], rows=rows)
 
 
 class Node:
     """A node of a cluster, whose guest shows a look."""
 
-    def __init__(self, directory: Path, look: Look, *, is_in_cluster: bool = True) -> None:
+    def __init__(self, directory: Path, look: Sample, *, is_in_cluster: bool = True) -> None:
         self.play = Play(directory, Plan(probes=PROBES))
         self.look = look
         #: The name and the arguments of each script that has run in the guest.
@@ -72,7 +72,7 @@ class Node:
         workflow.run()
         return baseline_transfer.for_result(workflow.context)
 
-    def later_task(self, order_id: str, look: Look, downgrade: Downgrade | None) -> None:
+    def later_task(self, order_id: str, look: Sample, downgrade: Downgrade | None) -> None:
         """Store the baseline of a further task that ends with a look, as the watch of that task does."""
         (self.play.job_dir / "journal.ndjson").unlink(missing_ok=True)
         self.play.plan = Plan(probes=PROBES, downgrade=downgrade)
@@ -99,7 +99,7 @@ class Node:
         return [words[1:] for words in self.ran if words[:1] == [script]]
 
 
-def packed_with(before: Look, **more: object) -> str:
+def packed_with(before: Sample, **more: object) -> str:
     return baseline_transfer.pack(replace(Baseline(order_id="op-1", before=before, starts_until=FOREVER), **more))
 
 
@@ -201,7 +201,7 @@ def test_a_service_is_started_once_if_the_policy_allows_it(
 
 
 def test_a_unit_that_no_order_may_restart_is_not_started(tmp_path: Path) -> None:
-    def with_shell(look: Look, state: str) -> Look:
+    def with_shell(look: Sample, state: str) -> Sample:
         return replace(look, rows=[*look.rows, unit_row("debug-shell.service", state)])
 
     before = with_shell(guest(boot="a"), "active running")
@@ -224,7 +224,9 @@ def test_a_unit_that_no_order_may_restart_is_not_started(tmp_path: Path) -> None
 def test_only_a_service_that_is_enabled_or_has_failed_may_be_started(
     name: str, state: str, file: str, is_allowed: bool
 ) -> None:
-    assert baseline_transfer.allows_start(name, Look(profile_rows=[], rows=[unit_row(name, state, file)])) is is_allowed
+    assert (
+        baseline_transfer.allows_start(name, Sample(profile_rows=[], rows=[unit_row(name, state, file)])) is is_allowed
+    )
 
 
 @pytest.mark.parametrize("may_read_logs", [True, False])
@@ -235,9 +237,9 @@ def test_logs_are_read_only_if_the_policy_allows_it(tmp_path: Path, may_read_log
 
 
 def test_a_page_is_fetched_only_as_the_guest_has_it_now(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    def web(address: str, *sites: str) -> Look:
+    def web(address: str, *sites: str) -> Sample:
         rows = [f"port tcp/80 {address} nginx app.service", "end a"]
-        return Look(profile_rows=rows, rows=[f"site\t{site}" for site in sites])
+        return Sample(profile_rows=rows, rows=[f"site\t{site}" for site in sites])
 
     fetched = set()
 
@@ -253,7 +255,7 @@ def test_a_page_is_fetched_only_as_the_guest_has_it_now(tmp_path: Path, monkeypa
 def test_rows_that_no_look_can_find_are_dropped() -> None:
     good = [unit_row("app.service"), "answer\tMySQL\t/run/mysqld/mysqld.sock\tanswers a query\t\t"]
     bad = [unit_row("*"), "answer\tMySQL\t/run/other.sock\tanswers a query\t\t", "site\ta\0b"]
-    found = baseline_transfer.unpack(packed_with(Look(profile_rows=[], rows=[*good, *bad])), "op-1")
+    found = baseline_transfer.unpack(packed_with(Sample(profile_rows=[], rows=[*good, *bad])), "op-1")
     assert found.before.rows == good
 
 
@@ -288,7 +290,7 @@ def test_what_programs_have_said_stays_on_the_node() -> None:
     rows = ["check\ta\tconfig_test\thunter2", "check\tb\tconfig_test\t", "plugin\tshop\t2\thunter2", "proof\thunter2"]
     rows += ["answer\tMySQL\t/run/mysqld/mysqld.sock\tanswers a query\tit fails\thunter2", f"container\t{container}"]
     answer = Answer(protocol="SMTP", unit="a", steps={"greets": Outcome("it refuses", "hunter2")})
-    look = Look(profile_rows=[], rows=rows, texts={"http://a/": "hunter2"}, answers={"SMTP": answer})
+    look = Sample(profile_rows=[], rows=rows, texts={"http://a/": "hunter2"}, answers={"SMTP": answer})
     found = baseline_transfer.unpack(packed_with(look, last=look), "op-1")
     assert "hunter2" not in repr(found)
     assert [bool(problem) for problem in found.before.checks.values()] == [True, False]
@@ -296,6 +298,6 @@ def test_what_programs_have_said_stays_on_the_node() -> None:
 
 
 def test_a_baseline_that_is_too_large_loses_its_last_look_first() -> None:
-    half = Look(profile_rows=[], rows=["x" * (baseline_transfer.MAX_UNPACKED // 2)])
+    half = Sample(profile_rows=[], rows=["x" * (baseline_transfer.MAX_UNPACKED // 2)])
     assert baseline_transfer.unpack(packed_with(half, last=half), "op-1").last is None
     assert packed_with(replace(half, rows=half.rows * 2)) == ""

@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import sample
 from nanny_ops.machine.procedure.health.judgement import STEADY, Judgement
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.targets.target import MAX_ARGUMENTS
 
@@ -18,7 +18,7 @@ OLD = {"id": "old", "pid": 10, "since": -DAY, "image": "one"}
 NEW_ENGINE = f"engine\t2\t{PATCH}"
 
 
-def look(at=0.0, *, engine=f"engine\t1\t{PATCH - DAY}", boot="first", rows=(), gone=False, **changed) -> Look:
+def look(at=0.0, *, engine=f"engine\t1\t{PATCH - DAY}", boot="first", rows=(), gone=False, **changed) -> Sample:
     """Return a look at a database that was recreated at the time of the patch, unless ``changed`` says otherwise."""
     row = {"ticks": 1, "listens": "1538", "id": "new", "name": "/db", "status": "running", "pid": 11, "exit": 0}
     row |= {
@@ -34,10 +34,10 @@ def look(at=0.0, *, engine=f"engine\t1\t{PATCH - DAY}", boot="first", rows=(), g
     for name in ("since", "ended"):
         row[name] = datetime.fromtimestamp(PATCH + row[name], UTC).strftime("%Y-%m-%dT%H:%M:%S")
     container = [] if gone else ["container\t" + "|".join(map(str, row.values()))]
-    return Look(profile_rows=["end a"], rows=[f"now\t{int(PATCH + at)}\t{boot}", engine, *container, *rows])
+    return Sample(profile_rows=["end a"], rows=[f"now\t{int(PATCH + at)}\t{boot}", engine, *container, *rows])
 
 
-def watch(guest: Callable[[float], Look], **before) -> Judgement:
+def watch(guest: Callable[[float], Sample], **before) -> Judgement:
     judgement, at = Judgement(Course(look(**OLD | before)), 0), 0.0
     while not judgement.result:
         judgement.see(guest(at), at)
@@ -45,11 +45,11 @@ def watch(guest: Callable[[float], Look], **before) -> Judgement:
     return judgement
 
 
-def ended(code: int, **more) -> Callable[[float], Look]:
+def ended(code: int, **more) -> Callable[[float], Sample]:
     return lambda at: look(at, **{"status": "exited", "pid": 0, "exit": code, "listens": ""} | more)
 
 
-def crashing(every: int, **more) -> Callable[[float], Look]:
+def crashing(every: int, **more) -> Callable[[float], Sample]:
     return lambda at: look(at, pid=11 + int(at // every), since=at // every * every, restarts=int(at // every), **more)
 
 

@@ -31,7 +31,7 @@ def read(root: Path, until: str = "mended", shell: list[str] = SHELLS[1]) -> rea
     return logs
 
 
-def jobs(logs: reading.Reading, state: str) -> dict[str, symptoms.Symptom]:
+def jobs(logs: reading.Reading, state: str) -> dict[str, symptoms.LogSymptom]:
     found = symptoms.symptoms(logs)
     return {Path(one.subject).name: one for one in found if one.ability == "job" and one.state == state}
 

@@ -11,7 +11,7 @@ from nanny_ops.machine.procedure import network_probe, shell, target_query
 from nanny_ops.machine.procedure.health import evidence, sample, suspects
 from nanny_ops.machine.procedure.health.evidence import Said
 from nanny_ops.machine.procedure.health.finding import loss
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.patch_report import SavedEvidence
 from tests.unit.machine.procedure.stage import Play
@@ -96,10 +96,10 @@ def test_an_error_from_before_a_repair_is_quoted_only_if_it_may_still_hold(
 ) -> None:
     log, context = tmp_path / "stock.log", Play(tmp_path).context()
 
-    def logged(text: str) -> Look:
+    def logged(text: str) -> Sample:
         with log.open("a") as file:
             file.write(text)
-        return Look(profile_rows=[], rows=[f"log\t{log}\t{log.stat().st_size}"])
+        return Sample(profile_rows=[], rows=[f"log\t{log}\t{log.stat().st_size}"])
 
     def run(query: Query) -> QueryResult:
         return QueryResult(code=0, output=subprocess.check_output(query.argv, text=True))
@@ -123,7 +123,7 @@ def test_failed_server_leads_before_the_stack_trace_of_its_client(of_server: str
         loss(Item("service", "shop.service", "running"), "changed", "logs errors", "weak", 0),
         loss(Item("answer", "Redis", "", unit="redis.service"), "changed", "refuses", "firm", 0),
     ]
-    servers = evidence.failed_servers(Look(profile_rows=rows), findings)
+    servers = evidence.failed_servers(Sample(profile_rows=rows), findings)
     found = [said("shop.service", "ResponseError: unknown command"), said("redis.service", of_server)]
     ordered = evidence.in_order(found, failing, servers)
     assert evidence.trail(ordered, failing, [], servers).units == ["redis.service"]
@@ -164,6 +164,6 @@ def test_no_error_counts_as_new_if_the_journal_before_the_patch_cannot_be_read(
 
     monkeypatch.setattr(target_query, "run_queries", lambda _target, queries: list(map(run, queries)))
     finding = loss(Item("service", "stock.service", "running", unit="stock.service"), "changed", "is slow", "weak", 0)
-    look = Look(profile_rows=[])
+    look = Sample(profile_rows=[])
     (found,) = evidence.of_services(Play(tmp_path).context(), look, look, [finding])
     assert ("cgi" in found.evidence.line, "cgi" in found.evidence.text) == (quoted, True)

@@ -10,24 +10,24 @@ from nanny_ops.machine.procedure.health import fetching
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.fetching import Checked
 from nanny_ops.machine.procedure.health.judgement import Judgement
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course, begin_course
 from tests.unit.machine.procedure.health.test_judgement import URL, look
 
 pytestmark = pytest.mark.safeguard
 
 
-def page(at: float, status: int) -> Look:
+def page(at: float, status: int) -> Sample:
     return look(at, page=f"{status},text/html")
 
 
-def watch(results: Iterable[int], guest: Callable[[float, int], Look] = page, rows: Iterable[str] = ()) -> Judgement:
+def watch(results: Iterable[int], guest: Callable[[float, int], Sample] = page, rows: Iterable[str] = ()) -> Judgement:
     """Watch a guest that gives these results, and then stays at the last one."""
     judgement = Judgement(Course(look(pid=1, since=-86_400, rows=rows)), 0, undoes_losses=True)
     return finish(judgement, results, guest)
 
 
-def finish(judgement: Judgement, results: Iterable[int], guest: Callable[[float, int], Look]) -> Judgement:
+def finish(judgement: Judgement, results: Iterable[int], guest: Callable[[float, int], Sample]) -> Judgement:
     at, result, coming = 0.0, 0, iter(results)
     while not judgement.result:
         result = next(coming, result)
@@ -62,7 +62,7 @@ def test_a_failure_while_the_restarted_server_loads_is_no_relapse() -> None:
 
 @pytest.mark.parametrize(("crashes", "result"), [(0, "healthy"), (1, "degraded")])
 def test_an_orderly_restart_excuses_a_failure_and_a_crash_does_not(crashes: int, result: str) -> None:
-    def guest(at: float, status: int) -> Look:
+    def guest(at: float, status: int) -> Sample:
         return look(at, pid=3, since=26, restarts=crashes) if at > 26 else page(at, status)
 
     assert watch([200, 502], guest).result == result
@@ -70,7 +70,7 @@ def test_an_orderly_restart_excuses_a_failure_and_a_crash_does_not(crashes: int,
 
 @pytest.mark.parametrize(("code", "result"), [(1, "healthy"), (2, "degraded")])
 def test_a_check_that_is_critical_now_and_then_only_needs_attention(code: int, result: str) -> None:
-    def guest(at: float, code: int) -> Look:
+    def guest(at: float, code: int) -> Sample:
         return look(at, rows=[f"plugin\tload\t{code}\t"])
 
     assert watch([0, code] * 4 + [0], guest, ["plugin\tload\t0\t"]).result == result

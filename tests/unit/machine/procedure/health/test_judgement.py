@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from nanny_ops.machine.procedure.health.judgement import LIMIT, STEADY, Judgement
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.web import pages
 
@@ -16,7 +16,7 @@ URL = "http://127.0.0.1/"
 ERRORS = "errors\tapp.service\t10"
 
 
-def look(at=0.0, *, pid=2, since=0.0, state="active running", host="0.0.0.0", page="200,text/html", **more) -> Look:
+def look(at=0.0, *, pid=2, since=0.0, state="active running", host="0.0.0.0", page="200,text/html", **more) -> Sample:
     """Return a look at a web server, ``at`` seconds after the patch."""
     active, sub = state.split()
     started = datetime.fromtimestamp(PATCH + since, UTC).strftime("%a %Y-%m-%d %H:%M:%S UTC")
@@ -27,10 +27,10 @@ def look(at=0.0, *, pid=2, since=0.0, state="active running", host="0.0.0.0", pa
     ports = [f"port tcp/80 {host} nginx app.service"] if host and active == "active" else []
     rows = [f"now\t{int(PATCH + at)}\tboot", "\t".join(map(str, unit)), *more.get("rows", ())]
     profile_rows = [f"service app.service {served} nginx app.service", *ports, "end a"]
-    return Look(profile_rows=profile_rows, rows=rows, pages={URL: page} if ports else {})
+    return Sample(profile_rows=profile_rows, rows=rows, pages={URL: page} if ports else {})
 
 
-def watch(guest: Callable[[float], Look], **before) -> tuple[str, float]:
+def watch(guest: Callable[[float], Sample], **before) -> tuple[str, float]:
     judgement, at = Judgement(Course(look(**{"pid": 1, "since": -86_400} | before)), 0), 0.0
     while True:
         judgement.see(guest(at), at)
@@ -39,8 +39,8 @@ def watch(guest: Callable[[float], Look], **before) -> tuple[str, float]:
         at += judgement.pause
 
 
-def crashing(every: float, until: float = LIMIT) -> Callable[[float], Look]:
-    def guest(at: float) -> Look:
+def crashing(every: float, until: float = LIMIT) -> Callable[[float], Sample]:
+    def guest(at: float) -> Sample:
         count = int(min(at, until) // every)
         return look(at, pid=2 + count, since=count * every, restarts=count)
 
@@ -84,7 +84,7 @@ def test_watch_classifies_each_service_behavior(case: str) -> None:
 
 @pytest.mark.safeguard
 def test_a_telling_error_does_not_end_the_watch_before_the_crash_loop_shows() -> None:
-    def guest(at: float) -> Look:
+    def guest(at: float) -> Sample:
         count = int(at // 8)
         logged = datetime.fromtimestamp(PATCH + at, UTC).strftime("%Y-%m-%d %H:%M:%S")
         error = f"telling_journal\tapp.service\tmodule\t{logged}\t{logged}\tNo module named queue"
@@ -116,12 +116,14 @@ def test_a_configuration_test_counts_only_if_it_passed_before() -> None:
 
 def test_only_known_web_servers_and_ports_are_asked() -> None:
     ports = ["80 0.0.0.0 nginx", "9100 0.0.0.0 python3", "443 0.0.0.0 sshd", "5432 127.0.0.1 postgres"]
-    seen = Look(profile_rows=[*(f"port tcp/{port} -" for port in ports), "end a"], rows=["site\tshop.test", "site\t_"])
+    seen = Sample(
+        profile_rows=[*(f"port tcp/{port} -" for port in ports), "end a"], rows=["site\tshop.test", "site\t_"]
+    )
     assert [page.url for page in pages.choose(seen)] == [URL, "http://shop.test/"]
 
 
 def test_a_crash_loop_is_found_if_the_first_look_falls_between_two_starts() -> None:
-    def guest(at: float) -> Look:
+    def guest(at: float) -> Sample:
         seen = crashing(8)(at)
         return seen if at else replace(seen, profile_rows=["service app.service failed - -", *seen.profile_rows[1:]])
 

@@ -28,7 +28,7 @@ def missing(path: str) -> str:
     return NGINX.format(f'open() "/srv/www{path}" failed (2: No such file or directory)', asked)
 
 
-def failing(root: Path, ability: str = "", shell: list[str] = SHELLS[1]) -> list[symptoms.Symptom]:
+def failing(root: Path, ability: str = "", shell: list[str] = SHELLS[1]) -> list[symptoms.LogSymptom]:
     logs = reading.read(look(root, shell))
     assert logs.time
     return [one for one in symptoms.symptoms(logs) if one.state == "fails" and ability in ("", one.ability)]

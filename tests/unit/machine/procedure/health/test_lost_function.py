@@ -12,7 +12,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.judgement import AT_WORK, LIMIT, Judgement
-from nanny_ops.machine.procedure.health.sample import Look, queries
+from nanny_ops.machine.procedure.health.sample import Sample, queries
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.probe import Probe
@@ -35,7 +35,7 @@ class Watched(NamedTuple):
     restarted: list[str]
 
 
-def watch(guest: Callable[[float], Look], before: Look | None = None, *, restart_mends: bool = False) -> Watched:
+def watch(guest: Callable[[float], Sample], before: Sample | None = None, *, restart_mends: bool = False) -> Watched:
     judgement, at, restarted = Judgement(Course(before or look(**OLD)), 0, undoes_losses=True), 0.0, []
     while True:
         judgement.see(look(at, pid=99, since=90) if restarted and restart_mends else guest(at), at, may_start=True)
@@ -87,7 +87,7 @@ def test_a_job_that_ran_beside_the_function_or_began_after_its_loss_prevents_no_
 
 @pytest.mark.parametrize(("age", "ending"), [(86_400, ("broken", ["app.service"])), (60, ("degraded", []))])
 def test_a_worker_that_has_stopped_is_started_unless_it_may_be_a_job_of_the_boot(age: int, ending: tuple) -> None:
-    def worker(at: float, state: str) -> Look:
+    def worker(at: float, state: str) -> Sample:
         seen = look(at, host="", pid=1, since=-age, state=state)
         return replace(seen, rows=[row.replace("always", "no") for row in seen.rows])
 
@@ -97,7 +97,7 @@ def test_a_worker_that_has_stopped_is_started_unless_it_may_be_a_job_of_the_boot
     assert (watched.result, watched.restarted) == ending
 
 
-def waiting(seconds: float, work: Callable[[float], str]) -> Callable[[float], Look]:
+def waiting(seconds: float, work: Callable[[float], str]) -> Callable[[float], Sample]:
     return lambda at: look(at, host="", rows=[work(at)]) if at < seconds else look(at)
 
 
@@ -136,7 +136,7 @@ def test_a_loss_that_outlasts_the_rollback_clears_the_updates(
     assert play.node.disk["app"] == "1"
 
 
-def serving(seen: Look, *items: str) -> Look:
+def serving(seen: Sample, *items: str) -> Sample:
     return replace(seen, profile_rows=[*items, *seen.profile_rows])
 
 
@@ -156,7 +156,7 @@ def test_a_local_port_may_move_unless_its_proxy_stays_behind(proxy: list[str], r
     assert watch(lambda at: serving(look(at, rows=proxy), port.format(9000)), before).result == result
 
 
-def with_timer(at: float, period: int, failing: range = range(0), takes: int = 1) -> Look:
+def with_timer(at: float, period: int, failing: range = range(0), takes: int = 1) -> Sample:
     """Return a look at a job that began 10 seconds before the patch; the runs that begin in ``failing`` fail."""
 
     def stamp(seconds: float) -> str:

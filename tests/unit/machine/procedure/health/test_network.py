@@ -13,7 +13,7 @@ from nanny_ops.machine.procedure.health import difference
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.kinds import addresses
 from nanny_ops.machine.procedure.health.network import port_owners
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.trust import client_check as client_trust
 from nanny_ops.machine.trust.policy import Policy
@@ -84,7 +84,7 @@ def test_a_server_names_the_updates_behind_the_ports_in_use(tmp_path: Path, cont
     play.target.one = lambda argv: ended(0, argv[-1].replace("=", " ").encode())  # type: ignore[method-assign]
     ports = {"db": 5432, "web": 80, "ssh": 22}
     listeners = [f"port tcp/{port} * {name} {name}" for name, port in ports.items()]
-    look = Look(profile_rows=[*listeners, "end a"], rows=rows(f"{UP},{contact}"))
+    look = Sample(profile_rows=[*listeners, "end a"], rows=rows(f"{UP},{contact}"))
     context = play.context()
     port_owners.record(context, Baseline(order_id="p", before=look, packages=dict.fromkeys(ports, "2")), look)
     assert {one.name: one.why for one in context.journal.facts.port_owners} == dict.fromkeys(owners, "port")
@@ -102,7 +102,7 @@ def test_a_lost_network_rolls_back_and_a_slow_lease_does_not(
 
 
 def lost_since_up(now: str) -> list:
-    return difference.lost_states(Look(profile_rows=[], rows=rows(UP)), Look(profile_rows=[], rows=rows(now)), ())
+    return difference.lost_states(Sample(profile_rows=[], rows=rows(UP)), Sample(profile_rows=[], rows=rows(now)), ())
 
 
 def test_the_suspect_of_a_lost_network_is_its_manager() -> None:

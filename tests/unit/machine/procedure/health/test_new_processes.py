@@ -4,15 +4,15 @@ from types import SimpleNamespace
 from typing import cast
 
 from nanny_ops.machine.procedure.health.asking import coverage
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.patch_report import PatchReport, Watch
 
 
-def look(boot: str = "a", **pids: int) -> Look:
+def look(boot: str = "a", **pids: int) -> Sample:
     units = {f"{name}.service": Unit(name=f"{name}.service", pid=pid) for name, pid in pids.items()}
-    return cast("Look", SimpleNamespace(boot=boot, units=units))
+    return cast("Sample", SimpleNamespace(boot=boot, units=units))
 
 
 def test_only_a_service_with_another_main_process_was_restarted() -> None:

@@ -14,7 +14,7 @@ import pytest
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health import difference
 from nanny_ops.machine.procedure.health.permanent_errors import in_files
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.patch_scripts.assembled import compact
 from tests.support.processes import TIME_LIMIT
@@ -75,7 +75,7 @@ def test_error_in_a_file_is_left_out_if_a_rotated_copy_has_it(tmp_path: Path, it
     os.utime(rotated, (1, 1))
     (tmp_path / "app.log").write_text("up\nNo module named 'new'\n[pid 8] No module named 'old' in request ab\n")
     command = 'folder=$1; log_files() { echo "$folder/app.log"; }; permanent_in_files "$2"'
-    seen = Look(profile_rows=[], rows=run(its_shell, command, tmp_path, int(time.time())))
+    seen = Sample(profile_rows=[], rows=run(its_shell, command, tmp_path, int(time.time())))
     assert seen.fields("file_begins", 2) == [[f"{tmp_path}/app.log", "1"]]
     (error,) = in_files(seen)
     assert error.line == "No module named 'new'"
@@ -139,7 +139,7 @@ def test_watch_counts_new_permanent_errors_and_lasting_slow_ones(case: str) -> N
 def test_slow_errors_that_only_the_looks_cause_do_not_count() -> None:
     looks = [0.0, 0.0, 0.0]
 
-    def guest(at: float) -> Look:
+    def guest(at: float) -> Sample:
         row = f"error_times\tapp.service\t{PATCH + int(looks[-3])}\t{PATCH + int(looks[-1])}"
         looks.append(at)
         return server(at, rows=[row])
@@ -167,7 +167,7 @@ def test_the_latest_errors_of_a_file_are_dated_in_any_zone(tmp_path: Path, its_s
     file.write_text("\n".join([*errors, stamped(5), stamped(200_000), errors[0], ""]))
     os.utime(file, (PATCH + 200_100, PATCH + 200_100))
     command = 'log=$1; log_files() { echo "$log"; }; older_copies() { :; }; permanent_in_files 1'
-    found = in_files(Look(profile_rows=[], rows=run(its_shell, command, file)))
+    found = in_files(Sample(profile_rows=[], rows=run(its_shell, command, file)))
     assert [(one.line, one.written_by - PATCH) for one in found] == [(errors[0], 200_100), (errors[2], 5)]
 
 
@@ -179,8 +179,8 @@ def test_earlier_errors_in_the_journal_do_not_hide_that_of_the_last_start(its_sh
     assert run(its_shell, command, "\n".join(lines))[0].endswith("No module named c")
 
 
-def check_php_update(before: Look, healthy: Look, without_module: Look) -> None:
-    def lines(now: Look) -> list[str]:
+def check_php_update(before: Sample, healthy: Sample, without_module: Sample) -> None:
+    def lines(now: Sample) -> list[str]:
         course = Course(before)
         course.add(now, 0)
         return [one.line for one in difference.find(course, now, ()) if one.change.lost]
@@ -193,7 +193,7 @@ def check_php_update(before: Look, healthy: Look, without_module: Look) -> None:
 @pytest.mark.safeguard
 def test_a_recorded_update_of_php_is_healthy_until_the_last_start_lacks_a_module() -> None:
     recorded = lzma.decompress((ROOT / "tests/recorded/php-update-looks.json.xz").read_bytes())
-    check_php_update(*msgspec.json.decode(recorded, type=list[Look]))
+    check_php_update(*msgspec.json.decode(recorded, type=list[Sample]))
 
 
 @pytest.mark.parametrize(("created", "result"), [(-86_400, "healthy"), (0, "degraded")])

@@ -10,7 +10,7 @@ import pytest
 
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.activity import intake, requests
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.patch_scripts.assembled import compact
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for
@@ -35,7 +35,7 @@ class Log:
         self.file, self.old, self.new, self.shell, self.until = folder / "app.log", old, new, list(its_shell), until
         self.before = look(rows=self._rows(0, []), **OLD)
 
-    def at(self, at: float) -> Look:
+    def at(self, at: float) -> Sample:
         return look(at, rows=self._rows(int(at), [str(habit.checksum) for habit in self.before.habits]))
 
     def _rows(self, at: int, habits: list[str]) -> list[str]:
@@ -132,7 +132,7 @@ def test_in_a_busy_log_only_a_refusal_with_the_same_rhythm_counts(period: int, w
     def kind(tone: str, checksum: int, every: int, at: float) -> str:
         return f"repeats\tapp.service\tline\t{tone}\t{checksum}\t5\t{PATCH - 99}\t{PATCH + int(at)}\t{every}\t"
 
-    def guest(at: float) -> Look:
+    def guest(at: float) -> Sample:
         return look(at, rows=[kind("plain", 2, 5, at if works_on else 0), kind("bad", 3, period, at)])
 
     assert watch(guest, look(rows=[kind("plain", 1, 10, 0), kind("plain", 2, 5, 0)], **OLD)).result == result

@@ -7,8 +7,8 @@ import pytest
 
 from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.kinds import next_start
-from nanny_ops.machine.procedure.health.sample import Look
-from nanny_ops.machine.procedure.health.sample_context import Scene
+from nanny_ops.machine.procedure.health.sample import Sample
+from nanny_ops.machine.procedure.health.sample_context import SampleContext
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.patch_scripts.assembled import compact
 from tests.support.processes import TIME_LIMIT
@@ -31,7 +31,7 @@ def link(path: Path, target: Path) -> None:
     path.symlink_to(target)
 
 
-def read(its_shell: list[str], program: Path, folder: Path, libraries: str = "libz.so.1", used: str = "") -> Look:
+def read(its_shell: list[str], program: Path, folder: Path, libraries: str = "libz.so.1", used: str = "") -> Sample:
     """Return the rows about a service whose processes have ``used``; only a folder "shared" is not root's."""
     text = (shell.FOLDER / "runtimes.sh").read_text().partition("# The daily check")[0]
     start = """tell() { printf 'check\\t%s\\t%s\\t%s\\n' "$@"; }; is_of_root() { [ "${1##*/}" != shared ]; }\n"""
@@ -39,11 +39,11 @@ def read(its_shell: list[str], program: Path, folder: Path, libraries: str = "li
     script = compact(f'{start}{text}\ntest_runtime app.service "$1" - "$2"')
     argv = [*its_shell, "-c", script, "test", str(program), str(folder), libraries, used]
     done = subprocess.run(argv, env={"PATH": path_for(its_shell)}, capture_output=True, timeout=TIME_LIMIT, check=True)
-    return Look(profile_rows=[], rows=["signs", *done.stdout.decode().splitlines()])
+    return Sample(profile_rows=[], rows=["signs", *done.stdout.decode().splitlines()])
 
 
-def problems(before: Look, now: Look) -> list[str]:
-    return [finding.line for finding in next_start.KIND.find(Scene(Course(before), now))]
+def problems(before: Sample, now: Sample) -> list[str]:
+    return [finding.line for finding in next_start.KIND.find(SampleContext(Course(before), now))]
 
 
 def environment(folder: Path) -> Path:

@@ -11,7 +11,7 @@ from nanny_ops.machine.procedure.health.asking import coverage, questions
 from nanny_ops.machine.procedure.health.certificate import Certificate
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import STEADY, Judgement
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from tests.unit.machine.procedure.health.test_judgement import PATCH, look
 
@@ -19,7 +19,7 @@ OLD = {"pid": 1, "since": -86_400}
 GOOD, DAY = Outcome(is_firm=True), 86_400
 
 
-def server(at=0.0, *, port=7000, program="app", rows=(), steps=None, **more) -> Look:
+def server(at=0.0, *, port=7000, program="app", rows=(), steps=None, **more) -> Sample:
     """Return a look at a service with one port; ``steps`` are those of its answer."""
     seen = look(at, host="", rows=["signs", *rows], **more)
     served = [seen.profile_rows[0], f"port tcp/{port} 0.0.0.0 {program} app.service", "end a"]
@@ -27,7 +27,7 @@ def server(at=0.0, *, port=7000, program="app", rows=(), steps=None, **more) -> 
     return replace(seen, profile_rows=served, answers=answers)
 
 
-def watch(before: Look, guest: Callable[[float], Look]) -> tuple[str, float]:
+def watch(before: Sample, guest: Callable[[float], Sample]) -> tuple[str, float]:
     judgement, at = Judgement(Course(before), 0), 0.0
     while not judgement.result:
         judgement.see(guest(at), at)
@@ -61,7 +61,7 @@ def test_a_closed_socket_counts_unless_the_new_version_has_none(path: str, resul
 
 
 def test_a_server_may_refuse_for_a_minute_after_its_restart() -> None:
-    def guest(at: float) -> Look:
+    def guest(at: float) -> Sample:
         return server(at, steps={"greets": GOOD if at > 60 else Outcome("it refuses", "-LOADING")})
 
     assert watch(server(steps={"greets": GOOD}, **OLD), guest)[0] == "healthy"
@@ -146,7 +146,7 @@ def test_only_clients_that_come_back_by_themselves_are_waited_for(port: int, pro
     ],
 )
 def test_a_port_that_moves_again_at_the_next_start_is_drawn_and_no_loss(ports, may_restart: bool, result: str) -> None:
-    def guest(at: float, start: int) -> Look:
+    def guest(at: float, start: int) -> Sample:
         seen = server(at, port=ports[start], rows=[traffic(0, 0, ports[start])], pid=1 + start)
         return replace(seen, profile_rows=[row for row in seen.profile_rows if "tcp/41000" not in row])
 

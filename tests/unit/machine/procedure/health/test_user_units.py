@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.machine.procedure.health import baseline_transfer
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.judgement import Judgement
-from nanny_ops.machine.procedure.health.sample import Look, queries
+from nanny_ops.machine.procedure.health.sample import Sample, queries
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.regressions import states
 
@@ -36,17 +36,17 @@ def row(name: str, state: str, crashes: int = 0) -> str:
     return "\t".join(map(str, ["unit", *fields, *[""] * 6, "default.target", "", "", crashes]))
 
 
-def look(web="active", manager="active", *, tag="lingers", boot="first", crashes=0) -> Look:
+def look(web="active", manager="active", *, tag="lingers", boot="first", crashes=0) -> Sample:
     rows = [
         f"now\t{NOW}\t{boot}",
         f"{tag}\t{MANAGER}",
         web and row(WEB, web, crashes),
         manager and row(MANAGER, manager),
     ]
-    return Look(profile_rows=["end a"], rows=rows)
+    return Sample(profile_rows=["end a"], rows=rows)
 
 
-def slow_boot(at: float) -> Look:
+def slow_boot(at: float) -> Sample:
     steps = [("", ""), ("", "activating"), ("activating", "active"), ("activating", "active"), ("active", "active")]
     return look(*steps[min(int(at // 90), 4)], boot="second")
 
@@ -66,7 +66,7 @@ CASES = {
 
 
 @pytest.mark.parametrize(("before", "guest", "result"), CASES.values(), ids=CASES)
-def test_the_watch_of_a_users_service(before: Look, guest: Callable[[float], Look], result: str) -> None:
+def test_the_watch_of_a_users_service(before: Sample, guest: Callable[[float], Sample], result: str) -> None:
     judgement, at = Judgement(Course(before), 0), 0.0
     while not judgement.result:
         judgement.see(guest(at), at)
@@ -95,7 +95,7 @@ def test_another_node_asks_for_it_and_does_not_start_it() -> None:
     ("earlier", "now", "named"),
     [(0, look("failed"), [WEB]), (0, look(crashes=3), [WEB]), (2, look(crashes=5), []), (0, look(""), [])],
 )
-def test_the_regression_check_names_a_failure_and_new_crashes(earlier: int, now: Look, named: list[str]) -> None:
+def test_the_regression_check_names_a_failure_and_new_crashes(earlier: int, now: Sample, named: list[str]) -> None:
     good_state = SimpleNamespace(before=look(crashes=earlier))
     period = SimpleNamespace(good_state=good_state, told=(), patches=[SimpleNamespace(ended=NOW - 5000)])
     lost = [one.unit for one in states.losses(period, now, set(), ())]

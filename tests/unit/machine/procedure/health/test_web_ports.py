@@ -6,7 +6,7 @@ import pytest
 
 from nanny_ops.machine.procedure.health import difference
 from nanny_ops.machine.procedure.health.asking import coverage, questions
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.sample_history import Course
 from nanny_ops.machine.procedure.health.web import pages, web_ports
 from nanny_ops.protocol.logic import patch_facts
@@ -16,12 +16,12 @@ from tests.unit.machine.procedure.health.test_serving import OLD, server, watch
 CODE, DEVICE = "has\t7\thttp", "has\t7\tdevice"
 
 
-def guest(*ports: int, program: str = "node", rows: tuple[str, ...] = (), services: tuple[str, ...] = ()) -> Look:
+def guest(*ports: int, program: str = "node", rows: tuple[str, ...] = (), services: tuple[str, ...] = ()) -> Sample:
     """Return a look at a guest whose process 7 of ``app.service`` has some ports."""
     served = [f"service {name}.service running - -" for name in ("app", "cron", "ssh", *services)]
     served += [f"port tcp/{port} 0.0.0.0 {program} app.service" for port in ports if port not in web_ports.KERNEL_PORTS]
     listeners = [f"listener\t{port}\t{port}\t00000000\t7\t{program}\tapp.service" for port in ports]
-    return Look(profile_rows=[*served, "end a"], rows=[*listeners, *rows])
+    return Sample(profile_rows=[*served, "end a"], rows=[*listeners, *rows])
 
 
 @pytest.mark.parametrize(
@@ -105,7 +105,7 @@ def test_a_high_port_may_close_without_a_restart_or_on_loopback(address: str, af
 
 @pytest.mark.parametrize(("seconds", "result"), [(200, "healthy"), (900, "broken")])
 def test_a_restarted_application_may_be_silent_on_its_open_port_for_minutes(seconds: int, result: str) -> None:
-    def answering(look: Look, state: str) -> Look:
+    def answering(look: Sample, state: str) -> Sample:
         return replace(look, schemes={"tcp/7000": "http"}, pages={"http://127.0.0.1:7000/": state})
 
     before = answering(server(**OLD), "200,")
@@ -120,7 +120,7 @@ def test_a_site_that_an_earlier_release_asked_on_the_wrong_port_is_not_missed() 
 
 
 def dns_queries(program: str, *rows: str) -> dict[str, str]:
-    look = Look(profile_rows=[f"port udp/53 127.0.0.1 {program} dns.service", "end a"], rows=list(rows))
+    look = Sample(profile_rows=[f"port udp/53 127.0.0.1 {program} dns.service", "end a"], rows=list(rows))
     (question,) = questions.choose(look)
     return {step.name: step.send for step in question.exchange(look).steps}
 

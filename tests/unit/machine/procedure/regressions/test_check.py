@@ -12,7 +12,7 @@ from nanny_ops.machine.investigation import patch_reading, profile_reading
 from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure.health import baseline_transfer
 from nanny_ops.machine.procedure.health.baseline import Baseline
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.regressions import check, states, symptom
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets.scope_exec import ScopeExec
@@ -164,9 +164,9 @@ def test_an_investigation_finds_a_regression_before_any_check_and_stores_nothing
 
 @pytest.mark.parametrize(("before", "since", "count"), [(0, 2, 1), (0, 1, 0), (1, 9, 0)])
 def test_repeated_restarts_of_a_steady_container_are_crashes(guest: Guest, before: int, since: int, count: int) -> None:
-    def look(restarts: int) -> Look:
+    def look(restarts: int) -> Sample:
         row = f"0||a1|/shop|running|9|0|{guest.play.now():%FT%T}|||{restarts}|image|always|false|bridge|0|||"
-        return Look(profile_rows=[], rows=[f"now\t{guest.now()}\tboot", f"container\t{row}"])
+        return Sample(profile_rows=[], rows=[f"now\t{guest.now()}\tboot", f"container\t{row}"])
 
     period = replace(guest.period(), good_state=Baseline(order_id="job-1", before=look(before)))
     assert len(states.restarted_containers(period, look(since))) == count

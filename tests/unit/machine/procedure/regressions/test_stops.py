@@ -6,15 +6,15 @@ import pytest
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health.sample import Look
+from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.machine.procedure.regressions import stops
 from nanny_ops.machine.procedure.target_query import QueryResult
 
 
-def look(state: str, code: int) -> Look:
+def look(state: str, code: int) -> Sample:
     row = f"0||a1|/shop|{state}|9|{code}|2026-01-01T00:00:00|||0|image|no|false|bridge|0||80:80/tcp|"
-    return Look(profile_rows=["end -"], rows=["now\t1800000000\tboot", "engine\t5\t5", f"container\t{row}"])
+    return Sample(profile_rows=["end -"], rows=["now\t1800000000\tboot", "engine\t5\t5", f"container\t{row}"])
 
 
 @pytest.mark.parametrize(("answer", "stopped"), [("true\n", set()), ("false\n", {"container:shop"})])
