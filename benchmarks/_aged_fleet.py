@@ -30,7 +30,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.agents.dialect import API_V1
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.text.clock import micros, now
 from tests.fakes import advisory_feeds as feeds

@@ -9,11 +9,11 @@ from nanny_ops.client.call import PAGE, Calls, segment
 from nanny_ops.client.lazy_module import LazyModule
 
 if TYPE_CHECKING:
-    from nanny_ops.protocol import package_exception as wire_exception
+    from nanny_ops.protocol import hold as wire_hold
     from nanny_ops.protocol import package_history as wire_history
     from nanny_ops.protocol import patch as wire_patch
 else:
-    wire_exception = LazyModule("nanny_ops.protocol.package_exception")
+    wire_hold = LazyModule("nanny_ops.protocol.hold")
     wire_history = LazyModule("nanny_ops.protocol.package_history")
     wire_patch = LazyModule("nanny_ops.protocol.patch")
 
@@ -59,40 +59,38 @@ class PatchCalls(Calls):
             wire_patch.PatchOperation, self._object("POST", f"/api/patches/{segment(operation_id)}/release")
         )
 
-    def add_exception(self, body: Mapping[str, Any]) -> wire_exception.PackageException:
+    def add_exception(self, body: Mapping[str, Any]) -> wire_hold.PackageException:
         """Hold a package back; fields as in ExceptionRequest. Raises ValidationFailed, Forbidden, NotFound."""
         return self._record(
-            wire_exception.PackageException, self._json(self._send("POST", "/api/package-exceptions", body=dict(body)))
+            wire_hold.PackageException, self._json(self._send("POST", "/api/package-exceptions", body=dict(body)))
         )
 
-    def proposed_holds(self, limit: int = PAGE, **filters: str) -> list[wire_exception.ProposedHold]:
+    def proposed_holds(self, limit: int = PAGE, **filters: str) -> list[wire_hold.ProposedHold]:
         """List the versions that were rolled back on one guest and are pending on others; the filter is suspects."""
         rows = self._every("/api/package-exceptions/proposals", filters, limit)
-        return [self._record(wire_exception.ProposedHold, row) for row in rows]
+        return [self._record(wire_hold.ProposedHold, row) for row in rows]
 
-    def exceptions(self, limit: int = PAGE, **filters: str) -> list[wire_exception.PackageException]:
+    def exceptions(self, limit: int = PAGE, **filters: str) -> list[wire_hold.PackageException]:
         """List packages that are held back, newest first; the filter is active."""
         return [
-            self._record(wire_exception.PackageException, row)
+            self._record(wire_hold.PackageException, row)
             for row in self._every("/api/package-exceptions", filters, limit)
         ]
 
-    def exception(self, key: str) -> wire_exception.PackageException:
+    def exception(self, key: str) -> wire_hold.PackageException:
         """Show one exception. Raises NotFound."""
-        return self._record(
-            wire_exception.PackageException, self._object("GET", f"/api/package-exceptions/{segment(key)}")
-        )
+        return self._record(wire_hold.PackageException, self._object("GET", f"/api/package-exceptions/{segment(key)}"))
 
-    def remove_exception(self, key: str) -> wire_exception.PackageException:
+    def remove_exception(self, key: str) -> wire_hold.PackageException:
         """Remove an exception. Raises NotFound, Forbidden."""
         return self._record(
-            wire_exception.PackageException, self._object("DELETE", f"/api/package-exceptions/{segment(key)}")
+            wire_hold.PackageException, self._object("DELETE", f"/api/package-exceptions/{segment(key)}")
         )
 
-    def release_suspect(self, key: str, target_id: str) -> wire_exception.PackageException:
+    def release_suspect(self, key: str, target_id: str) -> wire_hold.PackageException:
         """Release a suspect for one guest or agent. Raises NotFound."""
         answer = self._send("DELETE", f"/api/package-exceptions/{segment(key)}/targets/{segment(target_id)}")
-        return self._record(wire_exception.PackageException, self._json(answer))
+        return self._record(wire_hold.PackageException, self._json(answer))
 
     def output(self, operation_id: str, stream: Literal["stdout", "stderr"], offset: int = 0) -> bytes:
         """Return a script's output from a byte offset; while it runs, the output so far. Raises Forbidden."""

@@ -30,6 +30,7 @@ from nanny_ops.protocol.documents.chat import ChatEvent, ChatReceipt, ChatReques
 from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest, DowngradeRun
 from nanny_ops.protocol.drain import DrainResult, DrainSpec
 from nanny_ops.protocol.exclusion import ExclusionRequest, GuestExclusion
+from nanny_ops.protocol.hold import ExceptionRequest, PackageException
 from nanny_ops.protocol.installed import InstalledSearch
 from nanny_ops.protocol.investigation import (
     ChatCompletion,
@@ -44,7 +45,6 @@ from nanny_ops.protocol.loss import Losses, LossRequest, SavedCopy
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceRequest
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, OutputChunk, Renew
 from nanny_ops.protocol.order import Order, OrderRecord, OrderResult, OrderResultAnswer
-from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException
 from nanny_ops.protocol.package_history import PackageHistoryRow
 from nanny_ops.protocol.patch import (
     PatchOperation,

@@ -27,7 +27,7 @@ from nanny_ops.control.update_status.interface import waiting_updates
 from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.control.update_status.store.package_store import Package
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.package_exception import PackageException
+from nanny_ops.protocol.hold import PackageException
 from nanny_ops.protocol.package_name import stands_for
 from nanny_ops.protocol.patch_report import System
 

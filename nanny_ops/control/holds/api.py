@@ -13,7 +13,7 @@ from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.state import Control, State
-from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, ProposedHold
+from nanny_ops.protocol.hold import ExceptionRequest, PackageException, ProposedHold
 from nanny_ops.protocol.package_name import is_for_package_manager
 
 router = Router(prefix="/api/package-exceptions", tags=["patches"])

@@ -1,8 +1,8 @@
-"""Packages that an order excludes because of package exceptions.
+"""Packages that an order excludes because of holds.
 
-An order stores the exclusions that a user gave and, separately, the holds that exceptions add. While the order is
+An order stores the exclusions that a user gave and, separately, those that holds add. While the order is
 pending, the holds are recomputed whenever it is shown or sent. When it starts they are stored, and sent to the agent in
-the response that starts it. NannyAgent ignores that response and runs the order as first received: if an exception was
+the response that starts it. NannyAgent ignores that response and runs the order as first received: if a hold was
 added since, its order is refused instead of started.
 """
 
@@ -27,12 +27,12 @@ from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import Hold, HoldScope
 from nanny_ops.protocol.text.clock import stamp_optional
 
-#: Widest first; if several exceptions hold a package, the narrowest gives the reason.
+#: Widest first; if several holds name a package, the narrowest gives the reason.
 SCOPES: tuple[HoldScope, ...] = ("fleet", "group", "host", "guest")
 
 
 def objects_of(agent: Agent | None, guest: TaggedGuest | None, target: str) -> dict[str, set[str]]:
-    """Return for each scope the objects whose exceptions apply to a target."""
+    """Return for each scope the objects whose holds apply to a target."""
     own = set(tags(guest.tags)) if guest is not None else {tag.lower() for tag in (agent.tags if agent else ())}
     return {
         "fleet": {""},
@@ -43,12 +43,12 @@ def objects_of(agent: Agent | None, guest: TaggedGuest | None, target: str) -> d
 
 
 def applying(rows: Collection[HeldPackage], objects: Mapping[str, set[str]]) -> list[HeldPackage]:
-    """Return the exceptions that apply to the target with these objects; ``skips.py`` answers that for one target."""
+    """Return the holds that apply to the target with these objects; ``skips.py`` answers that for one target."""
     return [row for row in rows if row.object in objects.get(row.scope, ())]
 
 
 def narrowest(rows: Collection[HeldPackage]) -> list[Hold]:
-    """Return one hold per package, with the reason of the narrowest exception."""
+    """Return one exclusion per package, with the reason of the narrowest hold."""
     found: dict[str, Hold] = {}
     for scope in SCOPES:
         for row in rows:
@@ -97,7 +97,7 @@ def with_current_holds(tx: Tx, found: Sequence[StoredOrder], now: datetime) -> l
 
 
 def open_in(tx: Tx, team_id: str, rows: Sequence[HeldPackage]) -> list[StoredOrder]:
-    """Return a team's open patches whose targets one of these exceptions applies to, oldest first."""
+    """Return a team's open patches whose targets one of these holds applies to, oldest first."""
     return [
         order for order, held in _matched(tx, order_store.open_of_kind(tx, team_id, "patch"), {team_id: rows}) if held
     ]
@@ -106,7 +106,7 @@ def open_in(tx: Tx, team_id: str, rows: Sequence[HeldPackage]) -> list[StoredOrd
 def begin_with_holds(tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
     """Return a patch with its current holds, and a refusal if its agent cannot be sent a new exclusion.
 
-    On PostgreSQL this locks the team's exceptions until the transaction ends.
+    On PostgreSQL this locks the team's holds until the transaction ends.
     """
     hold_store.lock(tx, order.team_id, shared=True)
     [fresh] = with_current_holds(tx, [order], now)

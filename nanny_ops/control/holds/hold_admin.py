@@ -1,4 +1,4 @@
-"""Package exceptions: added by users, merged into the exclusions of each order, and shown with every result."""
+"""The holds of users: added by them, merged into the exclusions of each order, and shown with every result."""
 
 import uuid
 from dataclasses import dataclass, replace
@@ -25,8 +25,8 @@ from nanny_ops.control.update_status.store import package_store
 from nanny_ops.control.updaters import store as application_store
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol import image_name, package_name, updater
+from nanny_ops.protocol.hold import ExceptionRequest, PackageException, UnaffectedOrder
 from nanny_ops.protocol.operation import Status
-from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
 from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
 from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
 from nanny_ops.protocol.selection import Select
@@ -35,7 +35,7 @@ from nanny_ops.protocol.text.plural import first_of
 
 #: The request field that names the object, by scope.
 OBJECTS: dict[HoldScope, str] = {"fleet": "", "group": "tag", "host": "agent_id", "guest": "guest_id"}
-#: All must be equal: clients change a reason or an end by adding the new exception and then removing the old.
+#: All must be equal: clients change a reason or an end by adding the new hold and then removing the old.
 IDENTITY = attrgetter("package", "scope", "object", "reason", "expires_at")
 #: Applications and images that a hint names.
 MAX_NAMED = 5
@@ -50,9 +50,9 @@ class HoldReach:
 
 
 def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tuple[HeldPackage, bool]:
-    """Add an exception, also for waiting orders; return it, and whether it is new.
+    """Add a hold, also for waiting orders; return it, and whether it is new.
 
-    An active exception with the same package, object, reason and end is returned instead. Raises
+    An active hold with the same package, object, reason and end is returned instead. Raises
     ValidationFailed, NotFound, Forbidden.
     """
     if "/" in request.package and image_name.parse(request.package):  # no package has a slash
@@ -87,7 +87,7 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
 
 
 def visible_hold(tx: Tx, person: Person, key: str) -> HeldPackage:
-    """Return an exception of one of the person's teams. Raises NotFound."""
+    """Return a hold of one of the person's teams. Raises NotFound."""
     found = hold_store.get(tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no hold '{key[:64]}'.{_pin_hint(tx, person, key)}")
@@ -110,7 +110,7 @@ def _pin_hint(tx: Tx, person: Person, name: str) -> str:
 
 
 def remove_hold(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage:
-    """End an exception, also for waiting orders; running ones keep it. Idempotent.
+    """End a hold, also for waiting orders; running ones keep it. Idempotent.
 
     Raises NotFound, Forbidden.
     """
@@ -125,7 +125,7 @@ def remove_hold(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage:
 
 def reach(tx: Tx, row: HeldPackage, now: datetime) -> HoldReach:
     """Return the number of waiting orders that a change affects, and the running orders that it does not."""
-    held = row.removed_at is None  # or it was removed; another exception may still hold the package back
+    held = row.removed_at is None  # or it was removed; another hold may still name the package
     found = hold.with_current_holds(tx, hold.open_in(tx, row.team_id, [row]), now)
     matches = [(row.package in order.request_as(PatchSpec).excluded) == held for order in found]
     both = list(zip(found, matches, strict=True))
@@ -136,7 +136,7 @@ def reach(tx: Tx, row: HeldPackage, now: datetime) -> HoldReach:
 
 
 def hint(tx: Tx, row: HeldPackage) -> str:
-    """Return a warning if an exception matches nothing known, or name its applications and images; else empty."""
+    """Return a warning if a hold matches nothing known, or name its applications and images; else empty."""
     tagged = Select(tags=[row.object] if row.scope == "group" else [])
     return " ".join(filter(None, [*selection_warning.find(tx, row.team_id, tagged, Select()), _package_hint(tx, row)]))
 
@@ -177,7 +177,7 @@ def _package_hint(tx: Tx, row: HeldPackage) -> str:
 
 
 def hold_response(row: HeldPackage, now: datetime, reached: HoldReach | None = None) -> PackageException:
-    """Return an exception as the API shows it; ``reached`` only after a change."""
+    """Return a hold as the API shows it; ``reached`` only after a change."""
     expired = row.expires_at is not None and row.expires_at <= now
     named = {row.scope: row.object}
     return PackageException(
@@ -211,7 +211,7 @@ def _check(request: ExceptionRequest) -> None:
 
 
 def _team(tx: Tx, person: Person, request: ExceptionRequest) -> str:
-    """Return the team of the exception's object, and check that the object exists. Raises NotFound, Forbidden."""
+    """Return the team of the hold's object, and check that the object exists. Raises NotFound, Forbidden."""
     if request.scope in {"fleet", "group"}:
         return person.team_for("operator", "patch")
     if request.scope == "host":

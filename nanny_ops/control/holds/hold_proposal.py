@@ -17,9 +17,9 @@ from nanny_ops.control.update_status import status_update
 from nanny_ops.control.update_status.package_pattern import bare_name, first_match
 from nanny_ops.control.update_status.store import offered_store
 from nanny_ops.control.update_status.store.offered_store import Version
+from nanny_ops.protocol.hold import PROPOSED_DAYS, ProposedHold
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.package_exception import PROPOSED_DAYS, ProposedHold
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchTerms
 

@@ -14,7 +14,7 @@ from nanny_ops.control.http.page import Paging
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.package_exception import PROPOSED_DAYS, PackageException
+from nanny_ops.protocol.hold import PROPOSED_DAYS, PackageException
 
 router = make_router("/console/holds")
 #: The scope of a hold by the field that names its object; without any it is for the whole team.

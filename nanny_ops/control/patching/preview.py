@@ -81,7 +81,7 @@ def differences(tx: Tx, order: StoredOrder, found: PatchOperation) -> list[Diffe
         return None
     if order_store.get(tx, found.as_shown, "patch", [order.team_id]) is None:
         return None
-    # A script reports only what remained of ``only``; which packages an exception had removed is known only here.
+    # A script reports only what remained of ``only``; which packages a hold had removed is known only here.
     shown, reasons = patch_store.changes_of(tx, found.as_shown), {hold.name: hold.reason for hold in found.holds}
     held = [
         RemainingPackage(name=package.name, why="exception", reason=reasons[pattern])

@@ -52,7 +52,7 @@ log = structlog.get_logger()
 #: Outcomes that an agent may report and that map to the status of the same name, if that transition is allowed.
 STATUS_BY_OUTCOME = {Outcome.CANCELLED: Status.CANCELLED}
 
-#: The reason for a skipped package: as a script reports it, and if an exception added it to the exclusions.
+#: The reason for a skipped package: as a script reports it, and if a hold added it to the exclusions.
 EXCLUDED, EXCEPTION = "excluded", "exception"
 
 
@@ -380,7 +380,7 @@ def _plain(change: PackageChange) -> PackageChange:
 
 
 def _clean_report(report: PatchReport, order: StoredOrder) -> dict[str, Any]:
-    """Return a report ready to store; scripts know only exclusions, the order knows which of them are exceptions."""
+    """Return a report ready to store; scripts know only exclusions, the order knows which of them are holds."""
     spec = order.request_as(PatchSpec)
     held = {hold.name: hold.reason for hold in (*spec.held_back, *spec.holds)}
     left = [

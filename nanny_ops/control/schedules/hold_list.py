@@ -41,7 +41,7 @@ from nanny_ops.control.update_status.store.package_store import UNCOUNTED, Packa
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import held_text
 from nanny_ops.protocol.action import Action, Advice
-from nanny_ops.protocol.package_exception import PackageException, ProposedHold
+from nanny_ops.protocol.hold import PackageException, ProposedHold
 from nanny_ops.protocol.patch_order import HoldScope
 from nanny_ops.protocol.text.clock import stamp
 

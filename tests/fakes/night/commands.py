@@ -18,10 +18,10 @@ from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.notification import NotificationRequest
-from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
+from tests.fakes.night import release
 from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.plane import ADMIN, Plane
 from tests.fakes.night.release import careful, hold_admin
@@ -50,7 +50,9 @@ class Commands:
         self.call(exclusion.exclude, self.id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
 
     def hold(self, vmid: int, package: str) -> None:
-        request = ExceptionRequest(package=package, reason="certified", scope="guest", guest_id=self.id_of(vmid))
+        request = release.hold.ExceptionRequest(
+            package=package, reason="certified", scope="guest", guest_id=self.id_of(vmid)
+        )
         self.call(hold_admin.add, request)
 
     def add_to_schedule(self, part: str, vmid: int) -> None:

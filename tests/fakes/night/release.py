@@ -12,6 +12,7 @@ def _module(present: str, released: str) -> Any:
 
 
 hold_admin = _module("control.holds.hold_admin", "control.patching.hold_admin")
+hold = _module("protocol.hold", "protocol.package_exception")
 prune = _module("control.snapshots.prune", "control.patching.prune")
 scheduled_scan = _module("control.update_status.scheduled_scan", "control.patching.scheduled_scan")
 #: The packages with the kinds of patch tasks and rollouts.

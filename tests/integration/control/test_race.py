@@ -24,8 +24,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import NannyError
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.operation import Ack, Outcome, Status
-from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.support.processes import TIME_LIMIT
 from tests.unit.control import cluster_site

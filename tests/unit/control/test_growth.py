@@ -16,7 +16,7 @@ from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.update_status.package_pattern import bare_name, matches_of, matching
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.report import ReportTarget
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.query_plan import plan_of

@@ -32,7 +32,7 @@ from nanny_ops.cli.terminal.table import (
 )
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, Forbidden, NotFound, SettingsError
-from nanny_ops.protocol.package_exception import PackageException
+from nanny_ops.protocol.hold import PackageException
 from nanny_ops.protocol.text.clock import now, stamp
 
 #: Holds that agree in these differ only in their reason or their end.
@@ -227,7 +227,7 @@ def add(
 
 
 @app.command("list")
-def list_exceptions(
+def list_holds(
     every: Annotated[bool, typer.Option("--all", help="Include ended holds.")] = False,
     suspects: Annotated[
         bool, typer.Option("--suspects", help="With --json, include automatic holds, as the table does.")
@@ -258,9 +258,7 @@ def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
 
 
 @app.command("show")
-def show_exception(
-    exception: Key, guest: OnGuest = "", host: OnHost = "", tag: OnTag = "", as_json: AsJson = False
-) -> None:
+def show_hold(exception: Key, guest: OnGuest = "", host: OnHost = "", tag: OnTag = "", as_json: AsJson = False) -> None:
     """Show one hold."""
     with connect() as client:
         found = client.exception(_hold_ids(client, exception, _one_place(tag, host, guest))[0])

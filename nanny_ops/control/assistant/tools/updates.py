@@ -32,8 +32,8 @@ from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.update_status.package import describe_stored_reason
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
+from nanny_ops.protocol.hold import PackageException
 from nanny_ops.protocol.installed import InstalledPackage
-from nanny_ops.protocol.package_exception import PackageException
 
 _KERNEL = ("linux-image*", "proxmox-kernel*", "pve-kernel*", "kernel", "kernel-*", "linux", "linux-lts", "linux-virt")
 #: The packages of software whose name they do not all contain.

@@ -45,14 +45,14 @@ class HeldPackage:
 
 @dataclass(frozen=True)
 class TaggedGuest:
-    """The data of a guest that exceptions need: our id, and its tags as Proxmox VE writes them."""
+    """The data of a guest that holds need: our id, and its tags as Proxmox VE writes them."""
 
     id: str
     tags: str
 
 
 def lock(tx: Tx, team_id: str, *, shared: bool = False) -> None:
-    """Serialize changes of a team's exceptions with the start of its orders; orders do not block each other."""
+    """Serialize changes of a team's holds with the start of its orders; orders do not block each other."""
     if tx.connection.dialect.name == "postgresql":
         kind = "_shared" if shared else ""
         statement = text(f"SELECT pg_advisory_xact_lock{kind}(hashtextextended(:key, 0))")
@@ -70,12 +70,12 @@ def tagged(tx: Tx, scopes: Collection[str], vmids: Collection[int]) -> dict[tupl
 
 
 def add(tx: Tx, row: HeldPackage) -> None:
-    """Write a new exception."""
+    """Write a new hold."""
     tx.connection.execute(insert(rows).values(**vars(row)))
 
 
 def get(tx: Tx, key: str, teams: Collection[str]) -> HeldPackage | None:
-    """Find an exception of these teams."""
+    """Find a hold of these teams."""
     row = tx.connection.execute(select(rows).where((rows.c.id == key) & rows.c.team_id.in_(teams))).first()
     return None if row is None else HeldPackage(**row._mapping)
 
@@ -95,7 +95,7 @@ def page(
 
 
 def active(tx: Tx, team_id: str, now: datetime) -> list[HeldPackage]:
-    """Return all exceptions in effect in a team, oldest first."""
+    """Return all holds in effect in a team, oldest first."""
     return tx.found(("exceptions", team_id, now), lambda: _read_active(tx, team_id, now))
 
 
@@ -105,22 +105,22 @@ def _read_active(tx: Tx, team_id: str, now: datetime) -> list[HeldPackage]:
 
 
 def teams_with_admins_holds(tx: Tx, now: datetime) -> list[str]:
-    """Return the teams in which an exception of an admin is in effect."""
+    """Return the teams in which a hold of an admin is in effect."""
     query = select(rows.c.team_id).where(rows.c.by_admin, _active(now)).distinct()
     return list(tx.connection.execute(query).scalars())
 
 
 def adopt(tx: Tx, key: str) -> None:
-    """Mark an exception as added by an admin."""
+    """Mark a hold as added by an admin."""
     tx.connection.execute(update(rows).where(rows.c.id == key).values(by_admin=True))
 
 
 def remove(tx: Tx, key: str, now: datetime) -> None:
-    """Mark an exception as ended."""
+    """Mark a hold as ended."""
     tx.connection.execute(update(rows).where(rows.c.id == key).values(removed_at=now))
 
 
 def inherit(tx: Tx, old: str, new: str) -> None:
-    """Copy the exceptions for one agent's host to another's."""
+    """Copy the holds for one agent's host to another's."""
     condition = (rows.c.scope == "host") & (rows.c.object == old)
     tx.connection.execute(update(rows).where(condition).values(object=new))

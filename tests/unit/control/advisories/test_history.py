@@ -22,7 +22,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.update_status import status_update
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.cve import CveAcceptanceRequest
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from tests.fakes import advisory_feeds as feeds
 from tests.fakes.advisory_feeds import fixed, unfixed
 from tests.unit.control.advisories.site import OPERATOR, A, B, C, CveSite, package

@@ -15,8 +15,8 @@ from nanny_ops.control.snapshots.prune import PruneSpec
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.application import OutsideData
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import script_argv
 from nanny_ops.protocol.rollout import RolloutPlan
 from tests.fakes import simulated_fleet

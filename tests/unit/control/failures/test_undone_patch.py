@@ -10,7 +10,7 @@ from nanny_ops.control.events.store import event_store
 from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.schedules import hold_list
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.report import as_text
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import TEAM

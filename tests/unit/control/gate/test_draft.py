@@ -23,7 +23,7 @@ from nanny_ops.control.update_status.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.protocol.agents.dialect import NANNYAGENT
 from nanny_ops.protocol.agents.policy import PolicyReport
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, TEAM

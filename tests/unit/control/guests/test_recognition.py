@@ -23,7 +23,7 @@ from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.exclusion import ExclusionRequest
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.selection import Select

@@ -18,8 +18,8 @@ from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import result
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.operation import Ack, AckAnswer
-from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PackageChange, PatchRequest, PatchTerms, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 from nanny_ops.protocol.rollout import RolloutRequest

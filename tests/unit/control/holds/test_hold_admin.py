@@ -22,7 +22,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRecord, PatchRequest, script_argv
 from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.text.clock import EPOCH, from_micros, stamp

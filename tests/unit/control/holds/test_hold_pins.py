@@ -16,7 +16,7 @@ from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.holds.store import pin_store
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.agents.policy import PolicyReport
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM

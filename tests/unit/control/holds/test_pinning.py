@@ -11,7 +11,7 @@ from nanny_ops.control.holds.store import pin_store
 from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patching.kind import KIND
 from nanny_ops.control.schedules import hold_list
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
 

@@ -29,7 +29,7 @@ from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.agents.policy import PolicyReport
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_report import PIN_REMOVES, Caution, PatchReport
 from nanny_ops.protocol.pins import PIN_FILE

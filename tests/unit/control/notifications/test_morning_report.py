@@ -26,7 +26,7 @@ from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.update_status import announcement
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import SavedEvidence, Watch
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet

@@ -15,7 +15,7 @@ from nanny_ops.control.patching.preview import find_differences
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.patch import Difference, PackageChange, PatchOperation, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 from tests.unit.control import cluster_site

@@ -19,8 +19,8 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.rollout import RolloutPlan

@@ -7,7 +7,7 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.patching import hold
 from nanny_ops.errors import SettingsError
-from nanny_ops.protocol.package_exception import PackageException, UnaffectedOrder
+from nanny_ops.protocol.hold import PackageException, UnaffectedOrder
 
 MADE = PackageException(
     id="exception-1", package="nginx", reason="r", scope="group", tag="web", agent_id="", guest_id="",

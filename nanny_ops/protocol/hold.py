@@ -1,4 +1,4 @@
-"""Exceptions that hold packages back."""
+"""Holds of packages; the API calls a hold a package exception."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
