@@ -77,15 +77,15 @@ class GuestCounts:
             by_updates[entry.updates].append(entry)
         self.updates = Counter({updates: len(some) for updates, some in by_updates.items()})
         #: Guests with updates of which none is known to be a security update, although some may be.
-        self.unrated = sum(entry.upkeep.security is None for entry in by_updates["pending"])
+        self.unrated = sum(entry.update_status.security is None for entry in by_updates["pending"])
         #: The name of each guest that is left alone, with what keeps it current.
-        self.left_alone = [(_with_end(one), one.upkeep.kept_by) for one in by_updates["left_alone"]]
+        self.left_alone = [(_with_end(one), one.update_status.kept_by) for one in by_updates["left_alone"]]
         self._guests = guests
         #: Guests with security updates, the most affected first.
         self.exposed = sorted(by_updates["security"], key=guest_search.most_affected)
-        self.with_source_fault = [entry for entry in guests if entry.upkeep.kept.has_source_fault]
+        self.with_source_fault = [entry for entry in guests if entry.update_status.kept.has_source_fault]
         self.unreported = [entry for entry in guests if entry.status == "unknown"]
-        self.unchecked = [one for one in by_updates["unknown"] if not one.upkeep.kept.has_source_fault]
+        self.unchecked = [one for one in by_updates["unknown"] if not one.update_status.kept.has_source_fault]
         self.reboot_ids = [entry.guest.id for entry in guests if entry.needs_reboot]
         self.reboots = len(self.reboot_ids)
 
@@ -151,12 +151,12 @@ def item_of(fleet: Overview, state: State) -> Item:
 
 def open_fixes(fleet: Overview, entry: Entry) -> int:
     """Return the number of a guest's security updates that are neither held nor listed in the guest's own item."""
-    return entry.upkeep.waits.security - fleet.held.fixes.get(entry.guest.id, 0)
+    return entry.update_status.waits.security - fleet.held.fixes.get(entry.guest.id, 0)
 
 
 def why_deferred(fleet: Overview, entry: Entry) -> str:
     """Return why a guest's security updates do not simply wait for the next patch run; empty if they do."""
-    if entry.upkeep.kept_by == "admin":
+    if entry.update_status.kept_by == "admin":
         return "excluded"
     if entry.guest.id in fleet.unpatched:
         return "not scheduled"
@@ -286,8 +286,8 @@ def _urgent_cves(cves: CveAttention) -> Iterator[Item]:
 
 def _with_end(entry: Entry) -> str:
     """Return the name of a guest that is left alone, with the day on which its exclusion ends."""
-    exclusion = entry.upkeep.exclusion
-    if entry.upkeep.kept_by != "admin" or exclusion is None or exclusion.has_tag or not exclusion.expires_at:
+    exclusion = entry.update_status.exclusion
+    if entry.update_status.kept_by != "admin" or exclusion is None or exclusion.has_tag or not exclusion.expires_at:
         return entry.guest.name
     return f"{entry.guest.name} until {exclusion.expires_at[:10]}"
 
@@ -320,11 +320,11 @@ def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     if exposed := [entry for entry in guests.exposed if fixes[entry.guest.id] > 0]:
         title = f"Security updates for {counted(len(exposed), 'guest')}"
         packages = counted(sum(fixes[entry.guest.id] for entry in exposed), "package")
-        with_left = islice((entry for entry in exposed if entry.upkeep.left), FIRST_FEW)
-        left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in with_left]
+        with_left = islice((entry for entry in exposed if entry.update_status.left), FIRST_FEW)
+        left = [f"{short(entry.guest.name)}: {entry.update_status.left}" for entry in with_left]
         detail = " ".join([f"{packages} pending.", *left]) if left else f"{packages} to install."
         item = Item("bad", f"{GUESTS}?updates=security&sort=updates", title, detail)
-        item = _with_next_run(fleet, item, {entry.guest.id: entry.upkeep for entry in exposed})
+        item = _with_next_run(fleet, item, {entry.guest.id: entry.update_status for entry in exposed})
         if others := [entry for entry in guests.exposed if fixes[entry.guest.id] <= 0]:
             names = first_of([f"{short(one.guest.name)} ({why_deferred(fleet, one)})" for one in others], FIRST_FEW)
             item = replace(item, detail=f"{item.detail} Not counted here: {names}.")
@@ -363,7 +363,9 @@ def _source_faults(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         host = fleet.hosts.get(agent.id)
         if host is not None and host.kept.has_source_fault:
             items.append(_source_fault(agent.hostname, _url_of(agent), host.kept))
-    items += [_source_fault(one.guest.name, "/console/updates", one.upkeep.kept) for one in guests.with_source_fault]
+    items += [
+        _source_fault(one.guest.name, "/console/updates", one.update_status.kept) for one in guests.with_source_fault
+    ]
     yield from items[:FIRST_FEW]
     yield from _more(items, "warn", "/console/updates", "hosts and guests with missing or wrong repositories")
 

@@ -42,7 +42,7 @@ class TargetDetail:
     team_id: str
     agent: Agent | None
     guest: proxmox_store.Guest | None
-    upkeep: Assessment
+    update_status: Assessment
     system: System | None
     support: EndOfLife
     packages: list[Package]
@@ -58,7 +58,7 @@ class TargetDetail:
     @property
     def rollbacks(self) -> list[OutsideRollback]:
         """Return the rollbacks and restores in Proxmox VE that have undone a patch, newest first."""
-        return outside_rollbacks_of(self.upkeep.kept)[::-1]
+        return outside_rollbacks_of(self.update_status.kept)[::-1]
 
     def is_held(self, package: str) -> bool:
         """Return whether one of the holds matches a package, an application or an image."""
@@ -98,7 +98,7 @@ def of_host(tx: Tx, person: Person, agent_id: str, now: datetime) -> TargetDetai
 
 
 def of_nodes(tx: Tx, person: Person, nodes: Sequence[Mapping[str, Any]], now: datetime) -> dict[str, Assessment]:
-    """Return the upkeep of those of some listed nodes that have an agent, by the node's id."""
+    """Return the update status of those of some listed nodes that have an agent, by the node's id."""
     reporting = selection_store.reporting(tx, person.teams)
     homes = {node["id"]: reporting.get((node["cluster"] or node["agent_id"], node["name"]), "") for node in nodes}
     assessed = patch_status.assess(tx, list(agent_store.get_many(tx, set(homes.values())).values()), (), (), now)
@@ -120,7 +120,7 @@ def _detail(
         team_id=person.chosen,
         agent=agent_on(tx, guest) if guest else next(iter(active), None),
         guest=guest,
-        upkeep=assessed,
+        update_status=assessed,
         system=assessed.system,
         support=fleet_end_of_life.get_status(assessed.system, now.date(), end_of_life_store.fetched(tx)),
         packages=waiting_updates(tx, [agent.id for agent in active], target),

@@ -48,10 +48,10 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
     guests, hosts = [item for item in machines if item.vmid], [item for item in machines if item.is_node]
     storages, easing = _storages(view) if hosts else ({}, set())
     # These guests are nobody's to patch, so findings about their patches end.
-    left_alone = {item: "" for item in guests if view.upkeep[item].kept_by}
+    left_alone = {item: "" for item in guests if view.update_status[item].kept_by}
     by_choice = schedule_cover.unpatched_by_choice(view.tx, team_id, view.now)
     unpatched = left_alone | {item: "" for item in guests if item.id in by_choice}
-    unreadable = {item: view.upkeep[item].kept.unreadable for item in machines if item in view.upkeep}
+    unreadable = {item: view.update_status[item].kept.unreadable for item in machines if item in view.update_status}
     vms = [item for item in guests if item.kind == "qemu"]
     found: dict[FindingKind, Details] = {
         "backup_failed": _failed_backups(view, team_id, guests, hosts),
@@ -74,7 +74,7 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
 
 
 def _restriction(view: FleetView, guest: Target) -> str:
-    alone = view.upkeep[guest].left_alone
+    alone = view.update_status[guest].left_alone
     return alone.reason if alone and alone.kept_by == "restricted_agent" else ""
 
 

@@ -132,7 +132,7 @@ class FleetView:
         return [_storage(row, known=row.id not in mute) for row in found]
 
     @cached_property
-    def upkeep(self) -> dict[Target, patch_status.Assessment]:
+    def update_status(self) -> dict[Target, patch_status.Assessment]:
         """Return the patch status of guests, and of hosts with an agent."""
         unknown = {target.id for target in self.targets if target.status == "unknown"}
         found = patch_status.assess(self.tx, list(self.agents.values()), self._guest_rows, unknown, self.now)

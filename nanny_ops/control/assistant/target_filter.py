@@ -113,7 +113,7 @@ def labels_of(view: FleetView, noun: str) -> set[str]:
 
 def system_of(view: FleetView, target: Target) -> str:
     """Return the operating system as a dry run, the guest agent or the configuration names it."""
-    if target in view.upkeep and (system := view.upkeep[target].kept.body.get("system")):
+    if target in view.update_status and (system := view.update_status[target].kept.body.get("system")):
         return f"{system['id']} {system['version']}".strip()
     inside, configured = target.body.get("guest_agent") or {}, str(target.body.get("ostype") or "")
     if inside.get("os_id"):

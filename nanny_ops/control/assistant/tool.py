@@ -17,7 +17,7 @@ from nanny_ops.protocol.text.local_times import moment
 from nanny_ops.protocol.text.plural import noun_for
 
 GUESTS, NODES, CLUSTERS = "/api/proxmox/guests", "/api/proxmox/nodes", "/api/proxmox/clusters"
-STORAGES, UPKEEP, CATALOG = "/api/proxmox/storages", "/api/upkeep", "/api/supply-catalog"
+STORAGES, UPDATES, CATALOG = "/api/proxmox/storages", "/api/upkeep", "/api/supply-catalog"
 GUEST_HISTORY = f"{GUESTS}/{{id}}/history"
 #: Names in a sentence.
 MAX_NAMED = 5

@@ -131,10 +131,10 @@ def list_for_export(tx: Tx, person: Person, cluster: str, now: datetime) -> Flee
         _require_exists(tx, person, cluster)
     sources = sources_of(tx, [*chosen, *found_nodes, *found_storages], now, with_facts=False, guests=found_guests)
     return Fleet(
-        clusters=_without_upkeep(chosen, sources),
-        nodes=_without_upkeep(found_nodes, sources),
+        clusters=_without_updates(chosen, sources),
+        nodes=_without_updates(found_nodes, sources),
         guests=_for_export(found_guests, sources),
-        storages=_without_upkeep(found_storages, sources),
+        storages=_without_updates(found_storages, sources),
         bodies={node.id: node.body for node in found_nodes},
     )
 
@@ -252,11 +252,11 @@ def _to_responses(tx: Tx, resources: Sequence[Thing], now: datetime) -> list[dic
         tx, [resource for resource in resources if isinstance(resource, proxmox_store.Guest)], now
     )
     return [
-        {**shown, **kept.get(shown["id"], {})} for shown in _without_upkeep(resources, sources_of(tx, resources, now))
+        {**shown, **kept.get(shown["id"], {})} for shown in _without_updates(resources, sources_of(tx, resources, now))
     ]
 
 
-def _without_upkeep(resources: Sequence[Thing], sources: Sources) -> list[dict[str, Any]]:
+def _without_updates(resources: Sequence[Thing], sources: Sources) -> list[dict[str, Any]]:
     return [{**_fields_by_kind(resource, sources), **source(resource, sources)} for resource in resources]
 
 

@@ -32,12 +32,12 @@ class Entry(NamedTuple):
     cluster: str
     tags: Sequence[str]
     distribution: str
-    upkeep: Assessment
+    update_status: Assessment
 
     @property
     def version(self) -> str:
         """Return the version of the distribution, if a check has found it."""
-        return _system(self.upkeep).get("version", "")
+        return _system(self.update_status).get("version", "")
 
     @property
     def place(self) -> TargetId:
@@ -52,12 +52,12 @@ class Entry(NamedTuple):
     @property
     def needs_reboot(self) -> bool:
         """Return whether its last check has asked for a reboot."""
-        return bool(self.upkeep.kept.body.get("reboot_required"))
+        return bool(self.update_status.kept.body.get("reboot_required"))
 
     @property
     def updates(self) -> Updates:
         """Return its patch status as one keyword; empty for a template."""
-        return "" if self.guest.template else updates_of(self.upkeep)
+        return "" if self.guest.template else updates_of(self.update_status)
 
 
 class Care(NamedTuple):
@@ -99,7 +99,7 @@ SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
 
 def most_affected(entry: Entry) -> tuple[int, int]:
     """Return the key that sorts guests by their security updates, and then by all updates."""
-    waits = entry.upkeep.waits
+    waits = entry.update_status.waits
     return -waits.security, -waits.count
 
 
@@ -160,7 +160,7 @@ def rate(tx: Tx, entries: Sequence[Entry], now: datetime) -> list[Entry]:
     """Return guests with their updates."""
     guests = [entry.guest for entry in entries]
     assessed = patch_status.assess(tx, (), guests, patch_status.unreported(tx, guests, now), now)
-    return [entry._replace(upkeep=assessed[entry.guest.id]) for entry in entries]
+    return [entry._replace(update_status=assessed[entry.guest.id]) for entry in entries]
 
 
 def _system(found: Assessment) -> dict[str, str]:

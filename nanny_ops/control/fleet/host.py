@@ -31,7 +31,7 @@ class _Lookup:
     reporters: Mapping[tuple[str, str], str]
     homes: Mapping[str, str]
     clusters: Mapping[str, str]
-    upkeep: Mapping[str, Assessment]
+    update_status: Mapping[str, Assessment]
     mute: Collection[str]
     places: Places
     now: datetime
@@ -61,7 +61,7 @@ def _known(
         reporters=reporters,
         homes={agent_id: node for (_, node), agent_id in reporters.items()},
         clusters=proxmox_store.names(tx, person.teams, "cluster"),
-        upkeep=patch_status.assess(tx, hosts, guests, mute, now),
+        update_status=patch_status.assess(tx, hosts, guests, mute, now),
         mute=mute,
         places=places(tx, person.teams, reporters),
         now=now,
@@ -93,7 +93,7 @@ def _host(agent: Agent, known: _Lookup) -> HostRow:
         os=agent.platform,
         **_reach(known.places.of_agent(agent.id, [agent.primary_ip])),
         facts=facts,
-        **_upkeep(known.upkeep[agent.id]),
+        **_update_status(known.update_status[agent.id]),
     )
 
 
@@ -114,7 +114,7 @@ def _guest(guest: Guest, known: _Lookup) -> HostRow:
         os=guest.ostype,
         **_reach(known.places.of_guest(guest)),
         facts=guest.body,
-        **_upkeep(known.upkeep[guest.id]),
+        **_update_status(known.update_status[guest.id]),
     )
 
 
@@ -127,7 +127,7 @@ def _agent_of(guest: Guest, known: _Lookup) -> str | None:
     return None if agent is None or agent.status == "revoked" else agent.id
 
 
-def _upkeep(row: Assessment) -> dict[str, Any]:
+def _update_status(row: Assessment) -> dict[str, Any]:
     return {"upkeep": row.state, **row.brief}
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from nanny_ops.control.fleet.exposition import written
 from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 HELP = {
     "nanny_updates_state": "Whether a host or guest is up_to_date, has updates pending, is left_alone, or is unknown.",

@@ -30,9 +30,9 @@ from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, KERNEL_PINNED, NO
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.views.image import ImageCounts
+from nanny_ops.protocol.views.update_state import UpdateState
 from nanny_ops.protocol.views.updater import ApplicationStatus
-from nanny_ops.protocol.views.upkeep import UpkeepRow
-from nanny_ops.protocol.views.upkeep_state import UpkeepState
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 #: The age from which the result of a scan is stale.
 STALE = timedelta(days=7)
@@ -62,7 +62,7 @@ class TargetFilter:
 class _Lookup:
     """The data for the rows of one response."""
 
-    upkeep: Mapping[TargetId, PatchStatus]
+    update_status: Mapping[TargetId, PatchStatus]
     pending: Mapping[TargetId, Pending]
     #: The agents that scanned, by id.
     agents: Mapping[str, Agent]
@@ -92,7 +92,7 @@ class Assessment(NamedTuple):
 
     kept: PatchStatus
     waits: Pending
-    package_state: UpkeepState
+    package_state: UpdateState
     why: str
     #: The version of Proxmox VE if the target is a node.
     proxmox: str | None = None
@@ -122,7 +122,7 @@ class Assessment(NamedTuple):
         return self.kept.application_statuses
 
     @property
-    def state(self) -> UpkeepState:
+    def state(self) -> UpdateState:
         """Return its state by packages, images and applications; those that nobody has asked for do not count."""
         if self.package_state != "up_to_date":
             return self.package_state
@@ -233,7 +233,9 @@ def page(
     found = sorted((*_severity(*pair), position, pair[1]) for position, pair in enumerate(assessed))
     shown = [item for *_, item in found[offset : offset + limit]]
     if not needs_reports:
-        known = replace(known, upkeep=patch_status_store.get_many(tx, person.teams, [place_of(item) for item in shown]))
+        known = replace(
+            known, update_status=patch_status_store.get_many(tx, person.teams, [place_of(item) for item in shown])
+        )
     clusters = proxmox_store.cluster_names(tx, {item.cluster_pk for item in shown if item.cluster_pk})
     rows = [_row(_assess(known, place_of(item), unknown=item.id in mute), item, known, clusters) for item in shown]
     return rows, len(found)
@@ -365,7 +367,7 @@ def _assess(known: _Lookup, key: TargetId, *, unknown: bool) -> Assessment:
     if alone := known.left_alone.get(key):
         blank = PatchStatus(scope=key[0], target=key[1], team_id="", trouble=alone.reason)
         return Assessment(blank, NONE_PENDING, "unknown", alone.reason, left_alone=alone, exclusion=exclusion)
-    kept = known.upkeep.get(key) or PatchStatus(scope=key[0], target=key[1], team_id="")
+    kept = known.update_status.get(key) or PatchStatus(scope=key[0], target=key[1], team_id="")
     scanner = scanned_by(kept, known.agents)
     if scanner is not None and scanner.status == "revoked":
         kept = PatchStatus(scope=key[0], target=key[1], team_id="", trouble=REVOKED.format(scanner.hostname))
@@ -444,7 +446,7 @@ def _name_of(system: System | None) -> str:
     return "" if system is None else system.name or f"{system.id} {system.version}".strip()
 
 
-def _state(kept: PatchStatus, waits: Pending, instant: datetime) -> tuple[UpkeepState, str]:
+def _state(kept: PatchStatus, waits: Pending, instant: datetime) -> tuple[UpdateState, str]:
     if not kept.is_read:
         return "unknown", kept.trouble or NEVER
     age = instant - (kept.looked_at or instant)

@@ -23,7 +23,7 @@ from nanny_ops.control.reports.target_item import verdict_of
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.patch_report import SOURCE_FAULTS
 from nanny_ops.protocol.report import ReportTarget
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 #: Warnings that end without a patch. The patch status knows whether they still hold, so the overview asks that.
 _IN_PATCH_STATUS = frozenset({"reboot_required", "restart_required", "security_updates_left", *SOURCE_FAULTS})

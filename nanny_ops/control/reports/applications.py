@@ -7,7 +7,7 @@ from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.views.updater import ApplicationStatus
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 HOW_TO_UPDATE = Advice.of(
     "To update applications, run ", Action.UPDATE_APPLICATIONS("GUEST"), ", or enable updaters in the schedule."

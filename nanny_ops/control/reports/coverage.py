@@ -13,7 +13,7 @@ from nanny_ops.control.reports.target_item import NAMED
 from nanny_ops.protocol.patch_report import ALREADY_FAILED, AUTOMATIC_UPDATES, REFRESH_HOOK, Caution
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.text.plural import first_of
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 #: The earlier runs of a schedule that are searched for the same automatic updates; a guest may have missed some.
 EARLIER_RUNS = 8

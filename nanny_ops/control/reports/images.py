@@ -9,7 +9,7 @@ from nanny_ops.control.reports.target_item import NAMED
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 #: As in ``ImageUpdate.why``: the patch has got the registry's answer, or there is nothing to ask.
 _SETTLED = ("", "current", "pinned", "built", "stopped")

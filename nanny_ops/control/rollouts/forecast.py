@@ -74,25 +74,27 @@ class Planner:
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
         self._seen: dict[str, datetime] | None = None
-        self._upkeep: dict[TargetId, patch_status_store.PatchStatus] = {}
+        self._update_status: dict[TargetId, patch_status_store.PatchStatus] = {}
 
     def expect(self, machines: Sequence[Candidate], starts: Sequence[datetime]) -> None:
         """Read what is known of the targets that will be planned; call it before :meth:`plan`."""
-        self._upkeep = patch_status_store.get_many(self._tx, [self._team_id], [machine.place for machine in machines])
+        self._update_status = patch_status_store.get_many(
+            self._tx, [self._team_id], [machine.place for machine in machines]
+        )
         kinds = [] if self._terms.reboot == "never" else ["reboot"]
         work = Work(self._terms.policy, starts, kinds, holds_back=self._terms.continues)
         self._forecast = Forecast(self._tx, self._team_id, work, machines, self._now)
         self._has_rings = self._terms.versions == "tested" and bool(self._terms.rings) and len(machines) > 1
         self._start = starts[0] if starts else self._now
         changes = self._terms.policy.mode == "apply"
-        self._databases = databases.among(self._tx, machines, self._upkeep)
+        self._databases = databases.among(self._tx, machines, self._update_status)
         self._own = own_machine.warnings(self._tx, self._team_id, machines) if changes else {}
 
     def plan(self, machine: Candidate, ring: int, position: int) -> Entry:
         """Return the row and the plan of a target."""
         place, policy = machine.place, self._terms.policy
         self._enter(place.scope)
-        known = self._upkeep.get(place) or patch_status_store.PatchStatus(*place, self._team_id)
+        known = self._update_status.get(place) or patch_status_store.PatchStatus(*place, self._team_id)
         looked_at = known.looked_at or self._last_listed(place.key)
         is_known = looked_at is not None and not known.is_set_back and not self._lacks_offer(machine)
         packages, held = self._without_suspects(place, self._packages(machine)) if is_known else (None, [])

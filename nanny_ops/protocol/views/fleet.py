@@ -10,7 +10,7 @@ from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.patch_times import PatchTimes
-from nanny_ops.protocol.views.upkeep_state import UpkeepState
+from nanny_ops.protocol.views.update_state import UpdateState
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -89,9 +89,9 @@ class NodeRow(Measured):
 
 @dataclass(frozen=True, kw_only=True)
 class GuestUpkeep:
-    """Pending updates of a guest; see :class:`nanny_ops.protocol.views.upkeep.UpkeepRow`."""
+    """Pending updates of a guest; see :class:`nanny_ops.protocol.views.updates.UpkeepRow`."""
 
-    state: UpkeepState
+    state: UpdateState
     pending: int | None
     security: int | None
     #: Pending updates whose repository does not mark security fixes; if there are any, ``security`` is a minimum.

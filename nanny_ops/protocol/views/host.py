@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from nanny_ops.protocol.condition import Condition, Story
-from nanny_ops.protocol.views.upkeep_state import UpkeepState
+from nanny_ops.protocol.views.update_state import UpdateState
 
 #: Default and maximum number of rows in a response.
 DEFAULT_LIMIT, MAX_LIMIT = 1000, 2000
@@ -38,7 +38,7 @@ class HostRow:
     reachable: bool | None
     #: Why nothing may connect to it.
     unreachable_reason: str
-    upkeep: UpkeepState
+    upkeep: UpdateState
     pending: int | None
     security: int | None
     #: Pending updates whose repository does not mark security fixes; if there are any, ``security`` is a minimum.

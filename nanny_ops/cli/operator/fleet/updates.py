@@ -31,8 +31,8 @@ from nanny_ops.cli.terminal.value_format import in_words
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.text.plural import at_least, counted
+from nanny_ops.protocol.views.update_state import Support, UpdateState
 from nanny_ops.protocol.views.updater import ApplicationStatus
-from nanny_ops.protocol.views.upkeep_state import Support, UpkeepState
 
 app = Noun("Pending updates and restarts.", cls=with_default("list"), no_args_is_help=False)
 COLUMNS: dict[str, Column] = {
@@ -61,7 +61,7 @@ def updates() -> None:
 
 @app.command("list")
 def list_updates(
-    state: Annotated[str, choice(get_args(UpkeepState), "Only in this state")] = "",
+    state: Annotated[str, choice(get_args(UpdateState), "Only in this state")] = "",
     support: Annotated[str, choice(get_args(Support), "Only with this support status")] = "",
     security: Annotated[bool, typer.Option("--security", help="Only with pending security updates.")] = False,
     restart: Annotated[

@@ -66,19 +66,19 @@ def conditions(fleet: Overview, machines: Sequence[Machine]) -> dict[str, tuple[
 
     def condition(key: str) -> tuple[str, str]:
         entry = entries.get(key)
-        upkeep = entry.upkeep if entry else fleet.hosts.get(key)
-        updates = guest_search.updates_of(upkeep) if upkeep else "unknown"
+        update_status = entry.update_status if entry else fleet.hosts.get(key)
+        updates = guest_search.updates_of(update_status) if update_status else "unknown"
         if key in unwell:
             return unwell[key].words, "bad"
         if entry and entry.status == "stopped":
             return "stopped", "plain"
-        if upkeep and updates in {"security", "pending"}:
+        if update_status and updates in {"security", "pending"}:
             if key in fleet.unpatched:
                 return "not scheduled", "plain"
-            if 0 < sum(key in some for some in fleet.held.updates.values()) >= upkeep.waits.count:
+            if 0 < sum(key in some for some in fleet.held.updates.values()) >= update_status.waits.count:
                 return "updates held", "busy"
-        if upkeep and updates == "left_alone":
-            return "excluded" if upkeep.kept_by == "admin" else "unsupported", "plain"
+        if update_status and updates == "left_alone":
+            return "excluded" if update_status.kept_by == "admin" else "unsupported", "plain"
         return _CONDITIONS.get(updates, ("unknown", "unknown"))
 
     return {machine.id: condition(machine.id) for machine in machines}

@@ -12,7 +12,7 @@ from nanny_ops.protocol.assistant import ToolResult
 
 def is_left_alone(view: FleetView, target: Target) -> bool:
     """Return whether nanny-ops cannot patch a guest, so that no check would tell its updates."""
-    return target in view.upkeep and view.upkeep[target].left_alone is not None
+    return target in view.update_status and view.update_status[target].left_alone is not None
 
 
 def tally_patched(
@@ -20,7 +20,7 @@ def tally_patched(
 ) -> ToolResult:
     """Return the same as ``tally``, with such guests set apart if nothing is known of them, and broken ones named."""
     alone = {target for target, holds, _ in verdicts if holds is None and is_left_alone(view, target)}
-    line = kept_by.line((target.ref, view.upkeep[target].kept_by) for target in alone)
+    line = kept_by.line((target.ref, view.update_status[target].kept_by) for target in alone)
     line = f"{line} {name_troubled(view, (target for target, _, _ in verdicts))}".strip()
     others = [verdict for verdict in verdicts if verdict[0] not in alone]
     if not others:

@@ -18,7 +18,7 @@ from nanny_ops.control.assistant import free_time, start_time
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.price_list import PriceList
 from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
-from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, join_first, listed, refs
+from nanny_ops.control.assistant.tool import UPDATES, Tool, count, extend, insufficient, join_first, listed, refs
 from nanny_ops.control.assistant.tools.patched_only import is_left_alone
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
 from nanny_ops.control.fleet import missing_agent
@@ -95,7 +95,7 @@ def scan_targets(view: FleetView, args: Filter) -> ToolResult:
     summary = f"A dry run would list the updates of {listed(targets)}." if targets else "No dry run is possible."
     if others := [target for target in chosen if not (target.is_up and target.agent)]:
         summary += f" Not running or without an agent: {listed(others)}."
-    return ToolResult(summary=summary, subjects=refs(targets), actions=list(_scans(targets)), sources=[UPKEEP])
+    return ToolResult(summary=summary, subjects=refs(targets), actions=list(_scans(targets)), sources=[UPDATES])
 
 
 def _propose(view: FleetView, args: Patch) -> _Proposal:
@@ -108,7 +108,7 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
     for target, packages in pending.items():
         scanned, wanted = is_scanned(view, target), any(item.security or not args.security_only for item in packages)
         if is_left_alone(view, target):
-            proposal.left_out.append(f"{target.ref} ({REMARKS[view.upkeep[target].kept_by]})")
+            proposal.left_out.append(f"{target.ref} ({REMARKS[view.update_status[target].kept_by]})")
         elif not (target.is_up and target.agent):
             reason = _why_no_agent(view, target) if target.is_up else target.status
             proposal.left_out += [f"{target.ref} ({reason})"] if wanted or not scanned else []
@@ -220,10 +220,10 @@ def _estimate(view: FleetView, proposal: _Proposal) -> ToolResult:
     if proposal.plans:
         result = extend(_effort(view, proposal), unscanned if proposal.unscanned else "")
     elif proposal.unscanned:
-        result = insufficient(unscanned, UPKEEP)
+        result = insufficient(unscanned, UPDATES)
     else:
         summary = "Nothing can be patched." if proposal.left_out else "Nothing to patch: no such update is pending."
-        result = ToolResult(summary=summary, sources=[UPKEEP])
+        result = ToolResult(summary=summary, sources=[UPDATES])
     result = replace(result, subjects=[*result.subjects, *refs(proposal.unscanned)])
     return extend(result, f"Skipped: {join_first(proposal.left_out)}." if proposal.left_out else "")
 

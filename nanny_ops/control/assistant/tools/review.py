@@ -13,7 +13,7 @@ from nanny_ops.control.assistant.tool import (
     GUESTS,
     MAX_NAMED,
     NODES,
-    UPKEEP,
+    UPDATES,
     Tool,
     count,
     join_first,
@@ -102,7 +102,7 @@ def policy_proposer(view: FleetView, args: PolicyScope) -> ToolResult:
     patched = {view.of_order(row.agent_id, row.target) for row in orders if went_well(row)}
     production = [guest for guest in guests if set(guest.tags).intersection(args.production_tags)]
     found = {
-        "patch_schedule": [guest for guest in guests if view.upkeep[guest].pending and guest not in patched],
+        "patch_schedule": [guest for guest in guests if view.update_status[guest].pending and guest not in patched],
         "backup_job": [guest for guest in guests if (guest.body.get("backup") or {}).get("covered") is False],
         "protection": [guest for guest in production if inventory_tools.SETTINGS["protection"][0](guest) is False],
         "unprivileged": [
@@ -123,7 +123,7 @@ def policy_proposer(view: FleetView, args: PolicyScope) -> ToolResult:
     ]
     summary = f"Checked {count(len(guests), 'guest')} against {len(POLICIES)} rules: {count(len(advice), 'proposal')}."
     subjects = list(dict.fromkeys(guest.ref for group in found.values() for guest in group))
-    return ToolResult(summary=summary, recommendations=advice, subjects=subjects, sources=[GUESTS, UPKEEP])
+    return ToolResult(summary=summary, recommendations=advice, subjects=subjects, sources=[GUESTS, UPDATES])
 
 
 def _of_overview(view: FleetView, selected: list[Target] | None) -> Iterator[_Finding]:

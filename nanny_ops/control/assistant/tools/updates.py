@@ -13,7 +13,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Check, Filter, Names, system_of
 from nanny_ops.control.assistant.tool import (
-    UPKEEP,
+    UPDATES,
     Tool,
     Verdict,
     count,
@@ -110,7 +110,7 @@ def packages_of(
 
 def is_scanned(view: FleetView, target: Target) -> bool:
     """Return whether a target's pending updates are known from a recent dry run."""
-    return target in view.upkeep and view.upkeep[target].package_state != "unknown"
+    return target in view.update_status and view.update_status[target].package_state != "unknown"
 
 
 def pending_updates(view: FleetView, args: UpdateCheck) -> ToolResult:
@@ -127,10 +127,10 @@ def scan_status(view: FleetView, args: Check) -> ToolResult:
     """List hosts and guests without a current dry run, whose pending updates are therefore unknown."""
     verdicts: list[Verdict] = []
     for target in args.machines(view):
-        looked_at = view.upkeep[target].kept.looked_at if target in view.upkeep else None
+        looked_at = view.update_status[target].kept.looked_at if target in view.update_status else None
         values = {"status": target.status, "dry_run": minute(looked_at) or "never"}
         verdicts.append((target, None if is_left_alone(view, target) else not is_scanned(view, target), values))
-    return tally_patched(view, verdicts, args, "have no current dry run", "have a current dry run", "", UPKEEP)
+    return tally_patched(view, verdicts, args, "have no current dry run", "have a current dry run", "", UPDATES)
 
 
 def held_packages(view: FleetView, args: Filter) -> ToolResult:
@@ -168,8 +168,8 @@ def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
     sets = {
         target: lists[place].set_id
         for target in targets
-        if target in view.upkeep
-        and (place := (view.upkeep[target].kept.scope, view.upkeep[target].kept.target)) in lists
+        if target in view.update_status
+        and (place := (view.update_status[target].kept.scope, view.update_status[target].kept.target)) in lists
     }
     # The results of earlier tasks stand in only for a target that has never listed its packages.
     found |= {target: [] for target in targets if target not in sets and _has_listed(view, target)}
@@ -198,7 +198,7 @@ def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
 
 
 def _has_listed(view: FleetView, target: Target) -> bool:
-    return target in view.upkeep and fleet_installed.KEY in view.upkeep[target].kept.body
+    return target in view.update_status and fleet_installed.KEY in view.update_status[target].kept.body
 
 
 def _installed(view: FleetView, sets: Collection[str], software: Collection[str]) -> dict[str, set[tuple[str, str]]]:
@@ -220,7 +220,7 @@ def reboot_required(view: FleetView, args: Check) -> ToolResult:
     """List hosts and guests that need a reboot to finish an update."""
     verdicts: list[Verdict] = []
     for target in args.machines(view):
-        report = view.upkeep[target].kept.body if target in view.upkeep else {}
+        report = view.update_status[target].kept.body if target in view.update_status else {}
         needed = report.get("reboot_required")
         values = {
             "reason": join_first(report.get("reboot_why", [])),
@@ -228,7 +228,7 @@ def reboot_required(view: FleetView, args: Check) -> ToolResult:
         }
         verdicts.append((target, needed if needed or is_scanned(view, target) else None, values))
     return tally_patched(
-        view, verdicts, args, "need a reboot", "need no reboot", "no current dry run reports it", UPKEEP
+        view, verdicts, args, "need a reboot", "need no reboot", "no current dry run reports it", UPDATES
     )
 
 
@@ -236,25 +236,27 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
     """List hosts and guests whose operating system gets no security fixes any more, or soon will not."""
     verdicts: list[Verdict] = []
     for target in args.machines(view):
-        system = view.upkeep[target].system if target in view.upkeep else None
+        system = view.update_status[target].system if target in view.update_status else None
         end = fleet_end_of_life.get_status(system, view.now.date(), end_of_life_store.fetched(view.tx))
         name = f"{system.id} {system.version}".strip() if system else system_of(view, target)
         values = {"system": name, "support": end.state, "until": end.day}
         verdicts.append((target, None if end.state == "unknown" else end.state in {"ended", "ending"}, values))
     yes, no = "run a release at or near its end of life", "run a supported release"
-    return tally_patched(view, verdicts, args, yes, no, "the release is not known", UPKEEP)
+    return tally_patched(view, verdicts, args, yes, no, "the release is not known", UPDATES)
 
 
 def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResult:
     found = packages_of(view, args.machines(view), args.packages)
-    found |= {target: [] for target in found if target in view.upkeep and view.upkeep[target].kept.is_set_back}
+    found |= {
+        target: [] for target in found if target in view.update_status and view.update_status[target].kept.is_set_back
+    }
     unmarked = {target for target, packages in found.items() if any(item.security is None for item in packages)}
     pending = {target: len(packages) for target, packages in found.items()}
     if security:
         found = {target: [item for item in packages if item.security] for target, packages in found.items()}
     verdicts: list[Verdict] = []
     for target, packages in sorted(found.items(), key=lambda pair: -len(pair[1])):
-        is_sure = is_scanned(view, target) and not view.upkeep[target].kept.is_inconclusive
+        is_sure = is_scanned(view, target) and not view.update_status[target].kept.is_inconclusive
         known = packages or (is_sure and not (security and target in unmarked))
         row = {"updates": pending[target], **_target_row(view, target, packages, args)}
         verdicts.append((target, bool(packages) if known else None, row))
@@ -262,7 +264,7 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
         f" of {join_first(args.packages)}" if args.packages else ""
     )
     reason = NO_SCAN + (", or a repository does not mark security updates" if security and unmarked else "")
-    result = tally_patched(view, verdicts, args, f"have {subject}", f"have no {subject}", reason, UPKEEP)
+    result = tally_patched(view, verdicts, args, f"have {subject}", f"have no {subject}", reason, UPDATES)
     total = sum(map(len, found.values()))
     if args.packages and not expand(view, args.packages) and result.status == "ok":
         caveat = "That may not be its package's name, or its fix may be newer than the dry runs."
@@ -276,25 +278,27 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
     if len(found) == 1:
         result = replace(result, rows=[_package_row(package) for packages in found.values() for package in packages])
     left = [
-        f"{target.name}: {view.upkeep[target].left}" for target in found if found[target] and _has_left(view, target)
+        f"{target.name}: {view.update_status[target].left}"
+        for target in found
+        if found[target] and _has_left(view, target)
     ]
     noun = "Security updates" if security else "Updates"
     return extend(result, " ".join([f"{noun} found: {total}.", *left[:3]]), updates=total)
 
 
 def _has_left(view: FleetView, target: Target) -> bool:
-    return target in view.upkeep and bool(view.upkeep[target].left)
+    return target in view.update_status and bool(view.update_status[target].left)
 
 
 def _target_row(view: FleetView, target: Target, packages: Sequence[Package], args: UpdateCheck) -> dict[str, Any]:
-    looked_at = view.upkeep[target].kept.looked_at if target in view.upkeep else None
+    looked_at = view.update_status[target].kept.looked_at if target in view.update_status else None
     names = [f"{item.name} {item.installed} -> {item.candidate}" if args.packages else item.name for item in packages]
     fixes, is_unrated = sum(bool(item.security) for item in packages), any(item.security is None for item in packages)
     return {
         "security": None if is_unrated and not fixes else fixes,
         "packages": join_first(names, 3),
         "dry_run": minute(looked_at),
-        **({"left": view.upkeep[target].left} if packages and _has_left(view, target) else {}),
+        **({"left": view.update_status[target].left} if packages and _has_left(view, target) else {}),
     }
 
 

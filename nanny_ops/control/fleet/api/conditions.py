@@ -8,7 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failure_details import story
 from nanny_ops.protocol.views.host import HostRow
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 Row = TypeVar("Row", HostRow, UpkeepRow)
 

@@ -17,8 +17,8 @@ from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.state import Control
-from nanny_ops.protocol.views.upkeep import UpkeepRow
-from nanny_ops.protocol.views.upkeep_state import Support, UpkeepState
+from nanny_ops.protocol.views.update_state import Support, UpdateState
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 router = Router(prefix="/api/upkeep", tags=["upkeep"])
 
@@ -28,7 +28,7 @@ async def list_upkeep(
     person: AsPerson,
     control: Control,
     paging: Paging,
-    state: Annotated[UpkeepState | None, Query(description="Only those of this state.")] = None,
+    state: Annotated[UpdateState | None, Query(description="Only those of this state.")] = None,
     support: Annotated[
         Support | None, Query(description="Only those whose distribution has this support status.")
     ] = None,

@@ -102,11 +102,13 @@ async def download_guests(visit: AsVisit, query: Wanted) -> Response:
 
 
 def _row(entry: Entry, care: Care) -> tuple[object, ...]:
-    guest, upkeep = entry.guest, entry.upkeep
-    counts = (None, None) if upkeep.package_state == "unknown" else (upkeep.pending, upkeep.security)
+    guest, update_status = entry.guest, entry.update_status
+    counts = (
+        (None, None) if update_status.package_state == "unknown" else (update_status.pending, update_status.security)
+    )
     identity = (guest.vmid, guest.name, guest.kind, guest.node, entry.cluster, guest.pool, entry.status)
     system = (" ".join(entry.tags), entry.distribution, entry.version)
-    times = map(stamp_optional, (upkeep.kept.looked_at, care.patched_at, care.backed_up_at))
+    times = map(stamp_optional, (update_status.kept.looked_at, care.patched_at, care.backed_up_at))
     return *identity, *system, entry.updates, *counts, *times
 
 

@@ -32,11 +32,11 @@ async def list_nodes(visit: AsVisit, paging: Paging, cluster: str = "", name: st
     )
     if len(named := [node for node in nodes.items if node["name"] == name]) == 1:
         return visit.redirect(f"/console/nodes/{named[0]['id']}")
-    upkeep = await visit.control.database.read(
+    update_status = await visit.control.database.read(
         lambda tx: target_detail.of_nodes(tx, visit.person, nodes.items, visit.now)
     )
     listed = paging.of(nodes.items, nodes.total)
-    return visit.render("node_list.html", listed=listed, clusters=clusters.items, upkeep=upkeep)
+    return visit.render("node_list.html", listed=listed, clusters=clusters.items, update_status=update_status)
 
 
 @router.get("/{node_id}")

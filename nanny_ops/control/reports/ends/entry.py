@@ -37,7 +37,7 @@ from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.verdict import LEVELS, PASSED, TargetVerdict
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 #: The reasons of a verdict that account for pending security updates.
 FIXES_LEFT = ("security_updates_left", "left_for_node", "vendor_updates_left")

@@ -134,4 +134,4 @@ def test_a_list_loads_nothing_that_it_does_not_need() -> None:
     assert "httpx" in found
     assert "markdown_it" not in found
     assert found & {"nanny_ops.protocol.patch", "nanny_ops.protocol.patch_report"} == set()
-    assert found & {"nanny_ops.protocol.verdict", "nanny_ops.protocol.views.upkeep"} == set()
+    assert found & {"nanny_ops.protocol.verdict", "nanny_ops.protocol.views.updates"} == set()

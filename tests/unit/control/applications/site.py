@@ -20,7 +20,7 @@ from nanny_ops.protocol.patch import PackageChange, PatchRecord, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, Protection, Suspect
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.views.image import ImageRow
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 from tests.fakes.simulated_fleet import PERSON, TEAM, Job, SimulatedFleet
 
 APP = "images.test/app:latest"

@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.update_status import package, status_update
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.clock import EPOCH, SECOND, from_seconds
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 from tests.unit.control.fleet.site import TEAM, Site
 
 WHO = Person("user-1", "a@example.com", "a", False, {team_store.DEFAULT: "operator"})

@@ -21,7 +21,7 @@ from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.errors import NoScriptForTarget
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.selection import Select
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet
 

@@ -21,7 +21,7 @@ from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Caution, PatchReport, RemainingPackage, System
 from nanny_ops.protocol.text.clock import SECOND
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 from tests.unit.control import cluster_site
 from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.cost import cost_of

@@ -6,7 +6,7 @@ from nanny_ops.control.holds.chosen_holds import HeldNames
 from nanny_ops.control.reports.ends import entry as report_entry
 from nanny_ops.protocol.report import ReportTarget
 from nanny_ops.protocol.verdict import TargetVerdict
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 ROW = UpkeepRow(
     target="lxc:100",

@@ -16,7 +16,7 @@ from nanny_ops.protocol.patch import PatchRecord, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, Protection, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.updater import COMMUNITY, Updater, UpdaterResult, VersionFile
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 from tests.fakes.simulated_fleet import PERSON, Job, SimulatedFleet
 
 UPDATERS = {"mode": "apply", "run_updaters": True, "protect": "prefer-snapshot"}

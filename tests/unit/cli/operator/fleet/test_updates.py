@@ -3,7 +3,7 @@
 from dataclasses import asdict
 
 from nanny_ops.cli.operator.fleet.updates import _row, waiting
-from nanny_ops.protocol.views.upkeep import UpkeepRow
+from nanny_ops.protocol.views.updates import UpkeepRow
 
 ROW = UpkeepRow(
     target="lxc:100", name="web1", node="pve1", vmid=100, guest_id="guest-100", agent_id=None, cluster_name="lab",

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.views.image import ImageCounts
+from nanny_ops.protocol.views.update_state import Support, UpdateState
 from nanny_ops.protocol.views.updater import ApplicationStatus
-from nanny_ops.protocol.views.upkeep_state import Support, UpkeepState
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -21,7 +21,7 @@ class UpkeepRow:
     guest_id: str | None
     agent_id: str | None
     cluster_name: str | None
-    state: UpkeepState
+    state: UpdateState
     #: Why it is unknown, the error of the last check, and why security fixes were not installed.
     why: str
     pending: int | None
@@ -49,7 +49,7 @@ class UpkeepRow:
     undone_patches: list[str] = field(default_factory=list)
     #: The container images of a guest; null if it has none. ``state`` includes them, ``package_state`` does not.
     images: ImageCounts | None = None
-    package_state: UpkeepState | None = None
+    package_state: UpdateState | None = None
     #: What keeps a guest current that nanny-ops leaves alone; unless it is ``admin``, ``state`` is ``unknown``.
     kept_by: KeptBy = ""
     #: The applications of a guest that have an updater. One with a newer version makes ``state`` pending.

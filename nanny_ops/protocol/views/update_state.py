@@ -3,5 +3,5 @@
 from typing import Literal
 
 #: ``unknown``: not checked recently, not completely, or only by an agent that is revoked or offline.
-UpkeepState = Literal["up_to_date", "pending", "unknown"]
+UpdateState = Literal["up_to_date", "pending", "unknown"]
 Support = Literal["supported", "ending", "ended", "rolling", "unknown"]
