@@ -17,7 +17,7 @@ from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import agent_problem, fleet, guest_search, left_alone, shared_services
 from nanny_ops.control.fleet.guest_search import Entry
@@ -183,8 +183,8 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         held=held.find(tx, history.machines, holds, by_id, unpatched),
         halts=halts,
         unpatched=unpatched,
-        unread=story.unread(tx, person.teams),
-        weak_symptoms=story.weak_symptoms(tx, person.teams),
+        unread=target_details.unread(tx, person.teams),
+        weak_symptoms=target_details.weak_symptoms(tx, person.teams),
         pin_warnings=dangerous_pins_of_teams(tx, person.teams),
         running=running.find(tx, person),
         due_soon=set() if is_halted else _due_soon(tx, person, schedules, now),

@@ -12,8 +12,8 @@ from nanny_ops.control.agents.agent_service import seen_by
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
-from nanny_ops.control.failure_details.story import TargetStory
+from nanny_ops.control.failure_details import target_details
+from nanny_ops.control.failure_details.target_details import TargetDetails
 from nanny_ops.control.failures.interface import OutsideRollback, outside_rollbacks_of
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import patch_status
@@ -48,7 +48,7 @@ class TargetDetail:
     packages: list[Package]
     holds: list[PackageException]
     orders: list[NamedOrder]
-    today: TargetStory
+    today: TargetDetails
 
     @property
     def on_hold(self) -> OnHold:
@@ -126,5 +126,5 @@ def _detail(
         packages=waiting_updates(tx, [agent.id for agent in active], target),
         holds=hold_list.of_target(tx, person.chosen, target_id, own, now),
         orders=order_history.page(tx, history, HISTORY)[0],
-        today=story.by_id(tx, [person.chosen]).get(target_id, story.SOUND),
+        today=target_details.by_id(tx, [person.chosen]).get(target_id, target_details.SOUND),
     )

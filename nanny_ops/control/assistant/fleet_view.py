@@ -17,7 +17,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.fleet import patch_status, series, usage, usage_summary
 from nanny_ops.control.fleet.data_source import Sources, reading_of, sources_of
 from nanny_ops.control.fleet.fleet import MAX_ROWS
@@ -138,9 +138,9 @@ class FleetView:
         found = patch_status.assess(self.tx, list(self.agents.values()), self._guest_rows, unknown, self.now)
         return {target: found[target.patch_id] for target in self.targets if target.patch_id in found}
 
-    def story_of(self, target: Target) -> story.TargetStory:
-        """Return the condition and the story of a host or guest."""
-        return self._stories.get(target.patch_id, story.SOUND)
+    def details_of(self, target: Target) -> target_details.TargetDetails:
+        """Return the condition and the failure details of a host or guest."""
+        return self._details.get(target.patch_id, target_details.SOUND)
 
     @cached_property
     def package_names(self) -> set[str]:
@@ -190,8 +190,8 @@ class FleetView:
         return found
 
     @cached_property
-    def _stories(self) -> dict[str, story.TargetStory]:
-        return story.by_id(self.tx, self.person.teams)
+    def _details(self) -> dict[str, target_details.TargetDetails]:
+        return target_details.by_id(self.tx, self.person.teams)
 
     @cached_property
     def _guest_rows(self) -> list[proxmox_store.Guest]:

@@ -14,7 +14,7 @@ from nanny_ops.control.maintenance import store as maintenance_store
 def find(view: FleetView, selected: Sequence[Target] | None) -> list[Item]:
     """Return the items, with each guest whose condition needs attention, even if it was marked as seen."""
     fleet = overview.load(view.tx, view.person, view.settings, view.now)
-    troubled = {target.patch_id for target in view.targets if view.story_of(target).condition.needs_attention}
+    troubled = {target.patch_id for target in view.targets if view.details_of(target).condition.needs_attention}
     states = [*fleet.states, *(state for state in fleet.seen if state.machine.id in troubled)]
     fleet = replace(fleet, states=sorted(states, key=lambda state: state.rank))
     guests = fleet.guests

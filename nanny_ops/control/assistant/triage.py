@@ -126,7 +126,7 @@ class _Planner:
         self._decline_if_distorted(clauses)
         if self.calls:
             self.notes += self._caveats
-        self._begin_with_story(clauses)
+        self._begin_with_failure_details(clauses)
         if self.calls and len(self._question) > MAX_QUESTION:
             self.notes.append(f"Only the first {MAX_QUESTION} characters were read as the question.")
 
@@ -139,12 +139,12 @@ class _Planner:
         if any(word in names or search(f"{NEGATION}|except", word) for word in self.left_out):
             self.calls.clear()
 
-    def _begin_with_story(self, clauses: Sequence[Clause]) -> None:
-        """Put the story of the named targets that need attention before the answer."""
+    def _begin_with_failure_details(self, clauses: Sequence[Clause]) -> None:
+        """Put the failure details of the named targets that need attention before the answer."""
         questions = [one for one in clauses if one.intent is None or one.intent.reply in {"", "undo"}]
         names = dict.fromkeys(name for clause in questions for name in clause.arguments.get("targets", ()))
         named = [target for name in names for target in self._view.names.get(name.lower(), ())]
-        troubled = [target.ref for target in named if self._view.story_of(target).has_trouble]
+        troubled = [target.ref for target in named if self._view.details_of(target).has_trouble]
         if troubled and all(call.tool != "failure_story" for call in self.calls):
             score = 0.9 if self.calls or self.notes else 0.6  # a model may understand the rest
             self.calls.insert(0, ToolCall(tool="failure_story", arguments={"targets": troubled}, score=score))

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
-from nanny_ops.control.failure_details import downgrade_offer, patch_story
+from nanny_ops.control.failure_details import downgrade_offer, patch_details
 from nanny_ops.control.failures.interface import MAX_NAMED_SERVICES, still_running_clause
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import verdict as patch_verdict
@@ -90,7 +90,7 @@ def of_earlier_downgrades(machine: Machine, progress: Progress) -> ResultRecord:
 
 def of_failed_patch(tx: Tx, patch: StoredOrder, subject: str) -> ResultRecord:
     """Return how a patch of a downgrade failed, with the data that its rollback discarded."""
-    told = patch_story.of(tx, patch, patch_verdict.of(patch)).as_record().only("failure", "log", "data_loss")
+    told = patch_details.of(tx, patch, patch_verdict.of(patch)).as_record().only("failure", "log", "data_loss")
     why = "" if told.values("failure") or not patch.reason else f": {patch.reason}"
     details = Advice.of("for details, run ", Action.SHOW_PATCH(patch.id))
     return result_record.merged(result_record.of(failure=f"{subject} failed{why}", action=details), told).replacing("")

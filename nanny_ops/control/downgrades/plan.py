@@ -15,7 +15,7 @@ from nanny_ops.control.downgrades import kernel as downgrade_kernel
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.downgrades.search import planning
-from nanny_ops.control.failure_details import downgrade_offer, story
+from nanny_ops.control.failure_details import downgrade_offer, target_details
 from nanny_ops.control.failures import failure_history, recent_updates
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patch_records import downgrade as patch_downgrade
@@ -174,10 +174,10 @@ def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
 
 
 def _offer(tx: Tx, machine: Machine) -> downgrade_offer.Offer:
-    """Return the offer in the target's story, with its words on options and on the limits of a search."""
+    """Return the offer in the target's failure details, with its words on options and on the limits of a search."""
     if not failure_history.at(tx, machine.place).is_open:
         return downgrade_offer.Offer()
-    return story.at(tx, machine.agent.team_id, machine.place).offer
+    return target_details.at(tx, machine.agent.team_id, machine.place).offer
 
 
 def _next_steps(tx: Tx, machine: Machine, listed: DowngradePlan) -> Sequence[str | Advice]:

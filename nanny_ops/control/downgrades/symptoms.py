@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.symptom_result import SymptomCheck
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures import condition, failure_history, recent_updates, repair_check
 from nanny_ops.control.failures.interface import KnownRegression
 from nanny_ops.control.observation.interface import open_regressions_at
@@ -35,7 +35,7 @@ def known(tx: Tx, machine: Machine) -> dict[str, str]:
     """Return a sentence for the key of each fault that an update has caused, or else for each open failure."""
     found = {}
     if needs_repair(machine):
-        told = story.at(tx, machine.agent.team_id, machine.place).story
+        told = target_details.at(tx, machine.agent.team_id, machine.place).story
         found[DAMAGE] = told.gist() if told else ""
     current = open_regressions_at(tx, machine.place)
     found |= {one.symptom.key: one.symptom.text for one in current if one.is_regression}
@@ -56,12 +56,12 @@ def keys(tx: Tx, machine: Machine, request: DowngradeRequest) -> list[str]:
         return found
     if DAMAGE in found:
         return [DAMAGE]
-    reported = [one for one in current if not one.is_silent]  # as in the story
+    reported = [one for one in current if not one.is_silent]  # as in the failure details
     return _leading_failure(reported) if reported else []
 
 
 def _leading_failure(current: Sequence[KnownRegression]) -> list[str]:
-    """Return the key of the symptom that the story leads with, and the keys of those that began with it."""
+    """Return the key of the symptom that the failure details name first, and of those that began with it."""
     lead, *others = sorted(current, key=lambda one: one.order)
     of_service = [one for one in others if one.symptom.service and one.symptom.service == lead.symptom.service]
     found = [one.symptom for one in (lead, *of_service) if abs(one.since - lead.since) <= SAME_ONSET]

@@ -1,4 +1,4 @@
-"""The downgrade that the story of a target offers; ``downgrade_story`` has the words after one."""
+"""The downgrade that the failure details of a target offer; ``downgrade_details`` has the words after one."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -46,7 +46,7 @@ class Offer:
     notes: list[str] = field(default_factory=list)
     #: The command in the first action that changes the target; empty if there is none.
     command: str = ""
-    #: After a downgrade, its result; the actions are then the only ones of the story.
+    #: After a downgrade, its result; the actions are then the only ones of the failure details.
     status: str = ""
     #: Why there is no offer.
     obstacle: str = ""
@@ -73,7 +73,7 @@ class _Target:
     named: str
     is_host: bool
     is_excluded: bool
-    #: The time of its last check. A story has no clock, and each check drops the updates that have expired.
+    #: The time of its last check. Failure details have no clock, and each check drops the updates that have expired.
     seen_at: datetime
 
     def offer(self, action: Action, *words: str) -> OfferedAction:

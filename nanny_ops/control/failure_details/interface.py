@@ -13,7 +13,7 @@ from nanny_ops.control.failure_details.next_steps import (
     next_step_advice,
     remainder_of_patch,
 )
-from nanny_ops.control.failure_details.tries_story import Tries, details_of_tries
+from nanny_ops.control.failure_details.tries_details import Tries, details_of_tries
 
 __all__ = [
     "Tries",

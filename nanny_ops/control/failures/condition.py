@@ -1,4 +1,4 @@
-"""The one answer to whether a guest or a host works; ``story.py`` says why not."""
+"""The one answer to whether a guest or a host works; ``failure_details`` says why not."""
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failures import failure_history

@@ -1,4 +1,4 @@
-"""The last failure that a target has survived, kept for its story, since retention deletes the order."""
+"""The last failure that a target has survived, kept for its failure details, since retention deletes the order."""
 
 from dataclasses import dataclass, field, replace
 from typing import Self

@@ -44,7 +44,7 @@ class KnownRegression:
     downgraded_at: datetime | None = None
     #: Whether a scheduled check has found it, which those of the run's other targets follow.
     is_from_schedule: bool = False
-    #: Whether it belongs to the damage of a patch, which has its own story, holds and message.
+    #: Whether it belongs to the damage of a patch, which has its own failure details, holds and message.
     is_of_damage: bool = False
 
     @cached_property

@@ -188,7 +188,7 @@ def remember_search(tx: Tx, place: TargetId, order_id: str) -> None:
 
 
 def remember_try(tx: Tx, place: TargetId, source: str, now: datetime) -> None:
-    """Store that a search has tried a source in vain, so that no story offers its downgrade for the same symptom."""
+    """Store that a search has tried a source in vain, so that its downgrade is not offered for the same symptom."""
     if (status := patch_status_store.find(tx, *place)) is not None:
         record = record_of(status)
         _put(tx, status, replace(record, tried={**record.tried, source: now}))

@@ -1,7 +1,7 @@
 """The entry of each guest or host that needs attention, or whose failure nanny-ops has handled.
 
-An unhealthy machine has the record of its story. An admin's rollback comes from the failure history, and all other
-records come from the machine's item in the run report.
+An unhealthy machine has the record of its failure details. An admin's rollback comes from the failure history, and all
+other records come from the machine's item in the run report.
 """
 
 from collections.abc import Sequence
@@ -11,8 +11,8 @@ from typing import Literal, get_args
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
-from nanny_ops.control.failure_details.story import TargetStory
+from nanny_ops.control.failure_details import target_details
+from nanny_ops.control.failure_details.target_details import TargetDetails
 from nanny_ops.control.failures import condition, failure_history, held_versions, searches
 from nanny_ops.control.failures.searches import RunningSearch
 from nanny_ops.control.fleet import left_alone
@@ -96,16 +96,16 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         # The entry of a flawless patch tells only of this rollback, and would stay seen after the next one.
         if other is None or other.tone == "ok" or (last and last.is_flawless and other.at == last.at):
             found[undone.machine.id] = _of_undone(undone)
-    stories = story.by_id(tx, person.teams)
-    for key, today in stories.items():
+    all_details = target_details.by_id(tx, person.teams)
+    for key, today in all_details.items():
         if today.story is None or (machine := history.machines.by_id.get(key)) is None:
             continue
         if search := running.get(machine.place):
             found[key] = _of_search(machine, today, today.story, search, found.get(key))
         elif today.needs_attention:
-            found[key] = _of_story(machine, today, today.story, found.get(key))
+            found[key] = _of_details(machine, today, today.story, found.get(key))
     found |= {
-        key: _with_losses(found.get(key), losses, stories.get(key, story.SOUND), undone_at.get(key, EPOCH))
+        key: _with_losses(found.get(key), losses, all_details.get(key, target_details.SOUND), undone_at.get(key, EPOCH))
         for key, losses in discarded.find(tx, history, now).items()
     }
     excluded = left_alone.excluded(tx, person.teams, now)
@@ -158,7 +158,7 @@ def _event(attempt: Attempt) -> str:
     return f"{attempt.order_id or attempt.parent_id} {attempt.mark}"
 
 
-def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetStory, undone_at: datetime) -> State:
+def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetDetails, undone_at: datetime) -> State:
     """Return the item of a machine with the data that recent rollbacks discarded, also after further patches.
 
     ``undone_at`` is when an admin has last undone a security update.
@@ -220,7 +220,7 @@ def _of_undone(undone: UndoneFixes) -> State:
     )
 
 
-def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | None) -> State:
+def _of_details(machine: Machine, today: TargetDetails, told: Story, last: State | None) -> State:
     """Return the item of a machine that needs attention; ``last`` is that of its last attempt."""
     own, path = today.condition, f"/console/orders/{told.order_id}"
     state = State(
@@ -235,7 +235,7 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     )
     if last is None:
         return state
-    if last.path == path and own.may_be_broken:  # it has the same story, and adds what else that run has found
+    if last.path == path and own.may_be_broken:  # it has the same details, and adds what else that run has found
         record = last.record.replacing(own.words)
         return replace(last, tone="bad", title=state.title, record=record, causes=state.causes, condition=own)
     # The failure of a later patch is another matter.
@@ -246,7 +246,7 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     return replace(state, parent_id=last.parent_id, fixes=last.fixes)
 
 
-def _of_search(machine: Machine, today: TargetStory, told: Story, search: RunningSearch, last: State | None) -> State:
+def _of_search(machine: Machine, today: TargetDetails, told: Story, search: RunningSearch, last: State | None) -> State:
     """Return the item of a machine on which a search is running. The actions of ``last`` would disturb the search."""
     record = told.as_record()
     if last is not None and not record.values("data_loss"):

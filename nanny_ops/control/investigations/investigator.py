@@ -21,7 +21,7 @@ from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.investigations.action import Approvals, proposed_actions
 from nanny_ops.control.investigations.context import readable_folders, with_changes
 from nanny_ops.control.investigations.model import Decision
-from nanny_ops.control.investigations.patch_cause import with_story
+from nanny_ops.control.investigations.patch_cause import with_failure_details
 from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.investigations.step import check_step, limit_results, read_results, with_omissions
 from nanny_ops.control.investigations.transcripts import ASSISTANT, RULES, Transcript
@@ -196,7 +196,7 @@ class Investigator:
         if investigation_kind.spec_of(transcript.order).step:
             transcript.order = _finish_step(tx, transcript, status, now)
             return
-        own = with_story(tx, transcript.order, content)
+        own = with_failure_details(tx, transcript.order, content)
         diagnosis = peers.follow(tx, transcript, own, now, may_wait=status is Status.COMPLETED)
         if diagnosis is None:
             return

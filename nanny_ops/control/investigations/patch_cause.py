@@ -1,9 +1,9 @@
-"""Add the story of a failed patch to a diagnosis: the rules cannot tell a service that it broke from a stopped one."""
+"""Add the details of a failed patch to a diagnosis: the rules cannot tell a broken service from a stopped one."""
 
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures import repair_check
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -22,15 +22,15 @@ _ANOTHER_MATTER = "This may be another matter; 'nanny-ops status' has its next s
 _REPAIRED = PlanStep(text="The next dry run of this target records the repair.", is_aside=True)
 
 
-def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
-    """Return a diagnosis whose first cause is the story of a loss or a likely update; of other trouble it is a lead.
+def with_failure_details(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
+    """Return a diagnosis whose first cause is a lost service or a likely update; other trouble is only a lead.
 
     Automatic investigations get neither, since their message would repeat that of the patch.
     """
     if order.created_by in {trigger.SCHEDULE, trigger.FAILED_PATCH}:
         return diagnosis
     place = status_update.place(tx, order)
-    target = story.at(tx, order.team_id, place)
+    target = target_details.at(tx, order.team_id, place)
     if target.story is None or not target.needs_attention:
         return diagnosis
     cause = _cause(target.words, target.story)

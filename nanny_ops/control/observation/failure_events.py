@@ -14,7 +14,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import FAILURE_FOUND, REGRESSION_FOUND
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.failures.interface import KnownRegression
 from nanny_ops.control.fleet.store import proxmox_store
@@ -35,7 +35,7 @@ class RegressionFound:
 
     count: int
     names: list[str]
-    #: The faulty packages of the first target, each as its name and its version, and that target's story.
+    #: The faulty packages of the first target, each as its name and its version, and its failure details.
     packages: list[str]
     story: Story
     #: Only stored events have the level ``suspicion``; no new event gets it.
@@ -103,7 +103,7 @@ def _of_regression(tx: Tx, team_id: str, group: Group, histories: Mapping[Target
         count=len(group),
         names=[histories[one].name for one in group][:NAMED],
         packages=[" ".join(version) for version in first.likely],
-        story=story.of_regression(tx, team_id, place, histories[place], first),
+        story=target_details.of_regression(tx, team_id, place, histories[place], first),
         signal=first.symptom.signal,
         subject=first.subject,
     )
@@ -115,7 +115,7 @@ def _of_failures(tx: Tx, team_id: str, group: Group, histories: Mapping[TargetId
             Failure(
                 signal=one.symptom.signal,
                 subject=one.subject,
-                story=story.of_regression(tx, team_id, place, histories[place], one),
+                story=target_details.of_regression(tx, team_id, place, histories[place], one),
             )
             for one in group[place][:PER_TARGET]
         ]

@@ -16,7 +16,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import links
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details import patch_details
 from nanny_ops.control.failure_details.interface import (
     corrected_verdict,
     next_step_advice,
@@ -216,13 +216,13 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
         found = replace(found, condition=condition_of_order(tx, order))
         verdict = patch_verdict.of(order)
-        advice = [*next_step_advice(tx, order, verdict), *patch_story.sequel(tx, order, verdict)]
+        advice = [*next_step_advice(tx, order, verdict), *patch_details.sequel(tx, order, verdict)]
         if verdict.is_repaired:  # its bisection may have installed some of the updates again
             verdict = verdict_after_bisection(tx, verdict)
             found = with_reinstalled(found, verdict.repair)
             advice += record_text.labelled(repair_record(tx, order, verdict))
             found = replace(found, verdict=verdict)
-        advice += patch_story.downgrade_step(tx, order, verdict)
+        advice += patch_details.downgrade_step(tx, order, verdict)
         found = replace(found, is_suspect_outdated=corrected_verdict(tx, order, verdict) != verdict)
         if patch_record.has_guessed_wrong(order, report):
             advice = [phrases.sentence(patch_record.WRONG_GUESS)]

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details import patch_details
 from nanny_ops.control.failure_details.interface import is_superseded, verdict_after_bisection
 from nanny_ops.control.fleet import guest_system
 from nanny_ops.control.holds.interface import describe_pinned_fixes
@@ -39,15 +39,15 @@ def patch_record_of(
     patch = _with_other_tasks(tx, order, verdict)
     if patch.rebooted_since:
         verdict = verdict.without("reboot_required", "restart_required")
-    details = patch_story.of(tx, order, verdict, is_shown=is_shown).as_record()
+    details = patch_details.of(tx, order, verdict, is_shown=is_shown).as_record()
     if has_guessed_wrong(order, patch.report):
         details = details.replacing(action=WRONG_GUESS)
     if _passed_after_rollback(patch.report, verdict):
         details = details.adding(status="the health check passed after the rollback")
     if verdict.is_restored and patch.task == "update" and not is_superseded(tx, order):
-        details = details.adding(pending=patch_story.undone_fixes(Packages.of(patch.changes).security))
+        details = details.adding(pending=patch_details.undone_fixes(Packages.of(patch.changes).security))
     details = data_loss.with_action(result_record.merged(details, verdict.kept(in_full=is_shown)))
-    record = patch_description.record(patch, verdict, details.adding(note=patch_story.sequel(tx, order, verdict)))
+    record = patch_description.record(patch, verdict, details.adding(note=patch_details.sequel(tx, order, verdict)))
     if pins := patch.report.pins:
         record = record.adding(note=describe_pinned_fixes(tx, order.team_id, status_update.place(tx, order), pins))
     opinion = explanation.of(tx, order)

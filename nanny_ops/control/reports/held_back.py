@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
-from nanny_ops.control.failure_details.story import TargetStory
+from nanny_ops.control.failure_details import target_details
+from nanny_ops.control.failure_details.target_details import TargetDetails
 from nanny_ops.control.failures import condition, held_versions
 from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.failures.interface import undone_patch_ids
@@ -166,14 +166,14 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
     pending = {
         scope: rollout_plan_store.pending(tx, subject.team_id, scope) for scope in {row.scope for row in targets}
     }
-    stories = story.of_team(tx, subject.team_id)
-    found = HeldItems(of_targets=_stopped_and_broken(tx, subject, stories))
+    all_details = target_details.of_team(tx, subject.team_id)
+    found = HeldItems(of_targets=_stopped_and_broken(tx, subject, all_details))
     found.damaged.update(found.of_targets)
     spared: _SparedTargets = {}
     fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
-        today = stories.get(target.place, story.SOUND)
+        today = all_details.get(target.place, target_details.SOUND)
         if request.by_hand and not (today.condition.has_fault or today.is_urgent or own.undone):
             continue  # its own line names what it has left
         if _has_failed_later(tx, target, own):
@@ -195,7 +195,7 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
             found.damaged.add(key)
         elif today.story and today.condition.may_be_broken and today.failed_at < subject.started_at:
             found.damaged.add(key)
-            found.losses[key] = _of_story(target.name, today.condition.words, today.story.as_record())
+            found.losses[key] = _of_details(target.name, today.condition.words, today.story.as_record())
         elif regression := _regression(target.name, today):
             found.losses[key] = regression
         found.versions |= held
@@ -227,14 +227,14 @@ def _asked_for(tx: Tx, request: RolloutRequest, target: Target, packages: list[P
 
 def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
     """Return the open regressions of its nodes, and the suspects of other targets that they have left."""
-    team, stories = skips.Team(tx, maintenance.team_id), story.of_team(tx, maintenance.team_id)
+    team, all_details = skips.Team(tx, maintenance.team_id), target_details.of_team(tx, maintenance.team_id)
     suspects, found = team.suspects, HeldItems()
     spared: _SparedTargets = {}
     for node in maintenance_store.progress_of(maintenance).nodes:
         if (scan := order_store.find(tx, node.orders.get("scan", ""))) is None:
             continue
         place = status_update.place(tx, scan)
-        if regression := _regression(node.name, stories.get(place, story.SOUND)):
+        if regression := _regression(node.name, all_details.get(place, target_details.SOUND)):
             found.losses["host", node.name] = regression
         lasting = set(team.of(place).pending)
         held = lasting | _left_once(tx, suspects, place, node.orders.get("patch", ""))
@@ -245,9 +245,9 @@ def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
     return found
 
 
-def _regression(name: str, today: TargetStory) -> ReportItem | None:
+def _regression(name: str, today: TargetDetails) -> ReportItem | None:
     if today.story and (today.condition.state == "regressed" or today.is_urgent):
-        return replace(_of_story(name, today.words, today.story.as_record()), tone="warn")
+        return replace(_of_details(name, today.words, today.story.as_record()), tone="warn")
     return None
 
 
@@ -266,7 +266,7 @@ def _left_once(tx: Tx, suspects: Suspects, place: TargetId, patch_id: str) -> se
     return {version for version in suspects.unproven if version[0] in names.intersection(delayed)}
 
 
-def _of_story(name: str, status: str, record: ResultRecord) -> ReportItem:
+def _of_details(name: str, status: str, record: ResultRecord) -> ReportItem:
     """Return the item of an earlier failure."""
     return ReportItem(name=name, tone="bad").with_record(record.replacing(status))
 
@@ -292,12 +292,12 @@ def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedP
 
 
 def _stopped_and_broken(
-    tx: Tx, subject: Subject, stories: dict[TargetId, TargetStory]
+    tx: Tx, subject: Subject, all_details: dict[TargetId, TargetDetails]
 ) -> dict[tuple[str, str], ReportItem]:
     """Return the items of broken guests that the plan has left out as stopped, since they may be unable to start."""
     left_out = results.intended(tx, subject)
     items = {}
-    for (scope, target), today in stories.items():
+    for (scope, target), today in all_details.items():
         key = target_key.parse(target)
         if not (today.story and today.condition.may_be_broken and key.vmid):
             continue
@@ -307,7 +307,7 @@ def _stopped_and_broken(
         named = naming.in_command(tx, subject.team_id, scope, target)
         exclude = Advice.of("if the guest is meant to stay stopped, run ", Action.EXCLUDE_GUEST(named))
         record = today.story.as_record().adding(action=exclude)
-        items[target, guest.name] = _of_story(guest.name, f"not running, {today.condition.words}", record)
+        items[target, guest.name] = _of_details(guest.name, f"not running, {today.condition.words}", record)
     return items
 
 
@@ -326,15 +326,17 @@ def _of_target(
     words = condition.of(own).words
     if told and condition.is_given_up(own) and is_left_out:
         is_told = told.order_id in target.orders.ids()  # by the item of its failure in this report
-        yield _of_story(target.name, words, told.as_record().only("status", "action") if is_told else told.as_record())
+        yield _of_details(
+            target.name, words, told.as_record().only("status", "action") if is_told else told.as_record()
+        )
     elif told and condition.needs_repair_check(own):
         is_told = told.order_id in target.orders.ids()
         if is_told and (rollout_verdict.of(target).breakage or not is_left_out):
             return
         if is_left_out:
-            yield _of_story(target.name, f"skipped, {words}", told.as_record().replacing(planned=UNTIL_REPAIRED))
+            yield _of_details(target.name, f"skipped, {words}", told.as_record().replacing(planned=UNTIL_REPAIRED))
         else:
-            yield _of_story(target.name, words, told.as_record())
+            yield _of_details(target.name, words, told.as_record())
     elif held:
         record = _held(own, held, ("--host" if key.is_host else "--guest", named))
         caveat = pinning.caveat(tx, target.place, [(one.name, one.version) for one in held])

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.observation.interface import unwatched_parts
 from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.report import ReportItem, ReportTarget
@@ -36,7 +36,7 @@ def _observed(target: ReportTarget, unwatched: list[str]) -> ReportTarget:
 
 def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
     """Yield an item for each of the first few failures that need no attention."""
-    lines = story.weak_symptoms(tx, [team_id])
+    lines = target_details.weak_symptoms(tx, [team_id])
     yield from (ReportItem(name=f"Failure on {line}") for line in lines[:NAMED])
     if others := lines[NAMED:]:
         yield ReportItem(name=f"'nanny-ops status' lists {counted(len(others), 'further failure')}")
@@ -44,6 +44,6 @@ def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
 
 def unread(tx: Tx, team_id: str) -> Iterator[ReportItem]:
     """Yield one item for the targets whose last regression check was incomplete."""
-    if found := story.unread(tx, [team_id]):
+    if found := target_details.unread(tx, [team_id]):
         name = f"The last monitoring check was incomplete on {first_of(list(found), NAMED)}"
         yield ReportItem(name=name, lines=[f"{target}: {why}" for target, why in found.items()][:NAMED])

@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details import patch_details
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
@@ -23,7 +23,7 @@ def of(tx: Tx, target: Target) -> ResultRecord:
     patch = order_store.find(tx, target.orders.patch) if target.orders.patch else None
     if patch is not None and _is_result_of(target, patch):
         return patch_record_of(tx, patch, verdict, is_shown=True)
-    details = patch_story.of_any(tx, None, verdict, target_key.parse(target.target).in_order).as_record()
+    details = patch_details.of_any(tx, None, verdict, target_key.parse(target.target).in_order).as_record()
     return patch_description.without_patch(target.state, target.outcome, verdict, details)
 
 

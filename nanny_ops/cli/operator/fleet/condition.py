@@ -1,4 +1,4 @@
-"""The condition and the story in a row of a guest or a host."""
+"""The condition and the failure details in a row of a guest or a host."""
 
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
@@ -36,7 +36,7 @@ def note(row: Mapping[str, Any]) -> str:
 
 
 def fields(row: Mapping[str, Any]) -> dict[str, str]:
-    """Return the condition and the whole story for a detail view."""
+    """Return the condition and the whole failure details for a detail view."""
     if not row.get("condition"):
         return {}
     from nanny_ops.protocol import record_text

@@ -10,7 +10,7 @@ def name_troubled(view: FleetView, targets: Iterable[Target]) -> str:
     """Return a sentence for each condition with a fault or failure, with its targets; empty if all work."""
     groups: dict[str, list[Target]] = {}
     for target in targets:
-        condition = view.story_of(target).condition
+        condition = view.details_of(target).condition
         if condition.needs_attention or condition.has_failure:
             groups.setdefault(condition.words, []).append(target)
     return " ".join(f"{words.capitalize()} after a patch: {listed(group)}." for words, group in groups.items())

@@ -126,7 +126,7 @@ def _has_agent(guest: Target) -> bool:
 
 def _row(view: FleetView, target: Target, args: Search) -> dict[str, Any]:
     row = target.row(kind=target.kind, status=target.status)
-    if (own := view.story_of(target)).story:
+    if (own := view.details_of(target)).story:
         row |= {"condition": own.condition.state, "failure": own.story.gist()}
     if "size" in args.columns:
         row |= {"cores": target.cores or None, "memory_gib": round(target.memory, 2) or None}

@@ -5,7 +5,7 @@ from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Filter
 from nanny_ops.control.assistant.tool import Tool, count, listed, minute, refs
 from nanny_ops.control.assistant.tools.activity import SEARCHED
-from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details import patch_details
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import verdict as patch_verdict
@@ -28,10 +28,10 @@ _UNDONE = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
 def failure_story(view: FleetView, args: Filter) -> ToolResult:
     """Tell the symptom, the suspected update and the next step of targets that need attention after a patch."""
     targets = args.machines(view)
-    troubled = [target for target in targets if view.story_of(target).has_trouble]
+    troubled = [target for target in targets if view.details_of(target).has_trouble]
     told = []
     for target in troubled[:MAX_TOLD]:
-        own = view.story_of(target)
+        own = view.details_of(target)
         fields = record_text.labelled(own.story.as_record()) if own.story else []
         told.append("\n".join([f"{target.ref}: {own.words}", *fields]))
     if others := troubled[MAX_TOLD:]:
@@ -51,7 +51,7 @@ def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
             continue
         order = order_store.find(view.tx, row.id)
         if order and (verdict := _final(view, order, patch_verdict.read(row.verdict))).reason(*_UNDONE):
-            record = patch_story.of(view.tx, order, verdict).as_record().only(*MAIN_FIELDS, "planned")
+            record = patch_details.of(view.tx, order, verdict).as_record().only(*MAIN_FIELDS, "planned")
             found[target] = order, "\n".join([*record_text.labelled(record), *explanation.lines(view.tx, order.id)])
     if not found:
         searched = f" among the fleet's newest {SEARCHED} patches" if len(orders) == SEARCHED else ""

@@ -74,7 +74,7 @@ def _record_damage(run: ParentOrder, record: ResultRecord) -> Outcome:
 
 
 def _remember_test(run: ParentOrder, search: SearchProgress) -> None:
-    """Store the last clear result of the admin's own test with all updates installed, for the target's story."""
+    """Store the last clear result of the admin's own test with all updates installed, for the failure details."""
     steps = [one for one in search.steps if not one.downgraded and one.result != "unclear"]
     if run.spec.has_own_test and steps:
         failed = FailedTest(search_id=run.order.id, at=run.now, detail=steps[-1].detail)

@@ -8,7 +8,7 @@ from fastapi import Query
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import GuestFilter
@@ -105,7 +105,7 @@ async def list_guests(
 
     def read(tx: Tx) -> fleet.Page:
         found = fleet.guests(tx, person, page.limit, page.offset, wanted, now)
-        return replace(found, items=_with_stories(tx, person, found.items))
+        return replace(found, items=_with_failure_details(tx, person, found.items))
 
     return await _list(control, page, read)
 
@@ -164,7 +164,7 @@ async def get_guest(key: str, person: AsPerson, control: Control) -> dict[str, A
     now = control.clock()
 
     def read(tx: Tx) -> dict[str, Any]:
-        (guest,) = _with_stories(tx, person, [fleet.guest(tx, person, key, now)])
+        (guest,) = _with_failure_details(tx, person, [fleet.guest(tx, person, key, now)])
         times = patch_times.of_guest(tx, proxmox_store.guest(tx, guest["id"], person.teams), now)
         return guest | {"patch_times": times and asdict(times)}
 
@@ -183,10 +183,10 @@ async def get_task(key: str, person: AsPerson, control: Control) -> dict[str, An
     return await control.database.read(lambda tx: fleet.task(tx, person, key, control.clock()))
 
 
-def _with_stories(tx: Tx, person: Person, guests: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    stories, rows = story.by_id(tx, person.teams), []
+def _with_failure_details(tx: Tx, person: Person, guests: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    all_details, rows = target_details.by_id(tx, person.teams), []
     for guest in guests:
-        own = stories.get(guest["id"], story.SOUND)
+        own = all_details.get(guest["id"], target_details.SOUND)
         rows.append({**guest, "condition": asdict(own.condition), "story": asdict(own.story) if own.story else None})
     return rows
 

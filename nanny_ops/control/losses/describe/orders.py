@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.dependencies import storage_server
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures import searches
 from nanny_ops.control.failures.failure_history import name_of
 from nanny_ops.control.fleet import selection
@@ -51,7 +51,7 @@ def remove_snapshots(context: Context) -> Found:
         yield Loss(code="snapshots", text=text, names=names, final=True)
     for order in orders:
         agent = order_service.get_agent(context.tx, context.person, order.agent_id)
-        state = story.at(context.tx, agent.team_id, TargetId(agent.cluster_pk or agent.id, order.target))
+        state = target_details.at(context.tx, agent.team_id, TargetId(agent.cluster_pk or agent.id, order.target))
         if state.needs_attention:
             text = f"{order.guest} {state.words}, and loses the rollback to {named(order.snapshots, 'snapshot')}."
             yield Loss(code=NEEDED_SNAPSHOT, text=text, names=[order.guest])

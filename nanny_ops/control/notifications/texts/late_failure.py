@@ -80,7 +80,7 @@ def _of_target(target: FailingTarget) -> ResultRecord:
 
 
 def _record(story: Story) -> ResultRecord:
-    """Return the record of a story with the texts from its guest shortened, because a message may have ten."""
+    """Return the record of a failure with the texts from its guest shortened, because a message may have ten."""
     record = story.as_record()
     return record.replacing(
         failure=[wording.line(one, IN_VALUE) for one in record.values("failure")],

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failure_details.interface import (
     downgraded_packages,
     held_after_repair,
@@ -40,7 +40,7 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     fixes = sorted({one.name for one in packages if one.security})
     today = condition.of(failure_history.of_target(tx, patch))
     all_downgraded = downgraded_packages(tx, patch, verdict_of(target).repair or repair)
-    told = story.of_verdict(patch.id, verdict).as_record()
+    told = target_details.of_verdict(patch.id, verdict).as_record()
     record = result_record.merged(told, repair_record(tx, patch, verdict)).adding(
         status=today.words if today.has_fault else "healthy",
         installed=_installed(tx, patch, has_downgraded=bool(packages)),

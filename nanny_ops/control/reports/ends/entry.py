@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details import patch_details
 from nanny_ops.control.failure_details.interface import is_superseded
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.failures.interface import condition_of_order
@@ -332,16 +332,16 @@ def page_of(row: UpkeepRow) -> str:
 def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportItem:
     """Return the item of a target that is degraded, unknown or failed; ``proposed`` are tasks with a proposed hold."""
     verdict, patch = verdict_of(item), order_store.find(tx, item.order_id)
-    record = patch_story.of_any(tx, patch, verdict, item.target).as_record()
+    record = patch_details.of_any(tx, patch, verdict, item.target).as_record()
     if item.result == Result.PARTLY_DONE and verdict.changed:
         record = record.adding(installed=patched.packages([item]).listed())
     is_outdated = False
     if patch is not None and verdict.is_restored and verdict.breakage:
         is_outdated = is_superseded(tx, patch)
         if not (is_outdated or condition_of_order(tx, patch).may_be_broken):
-            record = record.replacing(status=patch_story.after_rollback(tx, patch))
+            record = record.replacing(status=patch_details.after_rollback(tx, patch))
     if item.result == Result.ROLLED_BACK and not is_outdated:
-        record = record.adding(pending=patch_story.undone_fixes(item.security))
+        record = record.adding(pending=patch_details.undone_fixes(item.security))
     if item.order_id in proposed:
         record = record.adding(action=Advice.of("to hold the suspected update, see ", Action.LIST_PROPOSED_HOLDS()))
     return item_of(item, record.adding(note=explanation.lines(tx, item.order_id)))

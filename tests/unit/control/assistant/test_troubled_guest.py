@@ -4,12 +4,12 @@ import pytest
 
 from nanny_ops.control.assistant import tool_calls
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.protocol.condition import Condition, Story
 from tests.unit.control.assistant.site import Site
 
 SYMPTOM = "GET /export fails since the patch"
-TROUBLED = story.TargetStory(name="web1", story=Story(symptom=f"{SYMPTOM}."), is_urgent=True)
+TROUBLED = target_details.TargetDetails(name="web1", story=Story(symptom=f"{SYMPTOM}."), is_urgent=True)
 #: A question, and a part of its answer.
 QUESTIONS = f"""
 the export on web1 stopped working, was it an update? | {SYMPTOM}
@@ -35,10 +35,10 @@ how big are the snapshots of web2? | 'nanny-ops snapshot list'
 
 @pytest.fixture(autouse=True)
 def _trouble(monkeypatch: pytest.MonkeyPatch) -> None:
-    def story_of(_: FleetView, target: Target) -> story.TargetStory:
-        return TROUBLED if target.name == "web1" else story.SOUND
+    def details_of(_: FleetView, target: Target) -> target_details.TargetDetails:
+        return TROUBLED if target.name == "web1" else target_details.SOUND
 
-    monkeypatch.setattr(FleetView, "story_of", story_of)
+    monkeypatch.setattr(FleetView, "details_of", details_of)
 
 
 @pytest.mark.parametrize("line", QUESTIONS)
@@ -64,6 +64,10 @@ async def test_an_investigation_follows_the_story(site: Site, monkeypatch: pytes
 
 
 async def test_a_failure_that_needs_no_attention_is_told_too(known: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    minor = story.TargetStory(name="web1", condition=Condition(state="works", has_failure=True), story=TROUBLED.story)
-    monkeypatch.setattr(FleetView, "story_of", lambda _, target: minor if target.name == "web1" else story.SOUND)
+    minor = target_details.TargetDetails(
+        name="web1", condition=Condition(state="works", has_failure=True), story=TROUBLED.story
+    )
+    monkeypatch.setattr(
+        FleetView, "details_of", lambda _, target: minor if target.name == "web1" else target_details.SOUND
+    )
     assert SYMPTOM in await known.answer("did an update break web1?")

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.store.team_store import DEFAULT
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.orders import order_kind, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.condition import Story
@@ -84,7 +84,7 @@ class Node:
         return self.http.get(placed.headers["Location"]).json()
 
     def story(self) -> Story:
-        found = self.write(lambda tx: story.of_team(tx, DEFAULT))
+        found = self.write(lambda tx: target_details.of_team(tx, DEFAULT))
         return next((one.story for one in found.values() if one.story), Story())
 
     def advance(self) -> list[Record]:

@@ -24,7 +24,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.notifications import message
@@ -71,7 +71,7 @@ class Admin:
 
     @property
     def state(self) -> str:
-        stories = self.node.write(lambda tx: story.of_team(tx, DEFAULT))
+        stories = self.node.write(lambda tx: target_details.of_team(tx, DEFAULT))
         return next((one.condition.state for one in stories.values()), "works")
 
     @property

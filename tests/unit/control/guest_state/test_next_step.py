@@ -7,7 +7,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.fleet import status
 from nanny_ops.cli.operator.patching import order
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
 from tests.fakes.simulated_fleet import TEAM
@@ -25,7 +25,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
 
 def test_the_way_back_is_offered_until_it_is_taken(sim: TroubledFleet, console: TestClient) -> None:
     sim.leave("shop", "needs_repair")
-    ((key, today),) = sim.database.read_now(lambda tx: story.by_id(tx, [TEAM])).items()
+    ((key, today),) = sim.database.read_now(lambda tx: target_details.by_id(tx, [TEAM])).items()
     pages = (f"/console/guests/{key}", f"/console/orders/{today.story.order_id}")
     assert [one for one in today.story.as_record().values("action") if one not in said("status")] == []
     assert "or roll back with" in said("status")
@@ -37,7 +37,7 @@ def test_the_way_back_is_offered_until_it_is_taken(sim: TroubledFleet, console: 
         assert "roll back with" not in text
         assert "rolled back after the patch; no health check has run since" in text
     sim.database.write_now(lambda tx: failure_history.accept_loss(tx, SHOP, sim.now))
-    assert story.MENDED in console.get(pages[1]).text
+    assert target_details.MENDED in console.get(pages[1]).text
 
 
 def test_status_neither_asks_to_hold_a_held_version_nor_counts_a_rollback_as_failed(sim: TroubledFleet) -> None:

@@ -12,7 +12,7 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guest_state import seen
@@ -109,7 +109,9 @@ def test_an_admins_rollback_shows_the_discarded_period(sim: PackagedFleet, fleet
 def test_an_admins_rollback_is_no_part_of_an_earlier_failure(sim: PackagedFleet, fleet: TestClient) -> None:
     def causes() -> list[str]:
         place = TargetId("c", f"lxc:{sim.machines['shop'].vmid}")
-        return list(sim.database.read_now(lambda tx: story.at(tx, TEAM, place)).story.as_record().values("cause"))
+        return list(
+            sim.database.read_now(lambda tx: target_details.at(tx, TEAM, place)).story.as_record().values("cause")
+        )
 
     sim.without_downgrades().order("shop")
     before = causes()

@@ -22,7 +22,9 @@ def test_the_story_keeps_other_causes_and_is_only_for_those_who_ask(database: Da
     (order,), _ = database.read_now(lambda tx: order_store.page(tx, None, [TEAM], 1, 0))  # any order of that guest
 
     def answer(author: str) -> Diagnosis:
-        return database.read_now(lambda tx: patch_cause.with_story(tx, replace(order, created_by=author), OF_RULES))
+        return database.read_now(
+            lambda tx: patch_cause.with_failure_details(tx, replace(order, created_by=author), OF_RULES)
+        )
 
     asked = answer("user-1")
     assert [cause.rule for cause in asked.causes] == [patch_cause.RULE, FULL.rule]
@@ -46,7 +48,9 @@ def test_a_failure_that_the_checks_contradict_is_only_a_lead(database: Database,
 
     def rules(working: list[str]) -> tuple[list[str], list[str]]:
         seen = replace(OF_RULES, working=working)
-        found = database.read_now(lambda tx: patch_cause.with_story(tx, replace(order, created_by="user-1"), seen))
+        found = database.read_now(
+            lambda tx: patch_cause.with_failure_details(tx, replace(order, created_by="user-1"), seen)
+        )
         return [one.rule for one in found.causes], [one.rule for one in found.leads]
 
     assert rules(lost) == ([FULL.rule], [patch_cause.RULE])

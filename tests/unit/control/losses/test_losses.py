@@ -15,7 +15,7 @@ from nanny_ops.cli.terminal import losses
 from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.schema import METADATA
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.windows import window_service
@@ -450,8 +450,8 @@ def test_a_prune_says_that_its_guest_needs_repair(site: Site) -> None:
     site.add_snapshot()
     line = "snapshot prune --keep 0 --guest web1"
     assert "needs repair" not in site.must(f"{line} --dry-run").stderr
-    broken = {("c1", "lxc:100"): story.TargetStory(condition=Condition(state="needs_repair"))}
+    broken = {("c1", "lxc:100"): target_details.TargetDetails(condition=Condition(state="needs_repair"))}
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(story, "at", lambda _tx, _team, place: broken[place])
+        patch.setattr(target_details, "at", lambda _tx, _team, place: broken[place])
         for command in (f"{line} --dry-run", line):
             assert "web1 needs repair, and loses the rollback" in site.must(command).stderr

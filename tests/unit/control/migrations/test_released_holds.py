@@ -13,7 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.schedule import schedules
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.holds import skips
 from nanny_ops.control.migrations import steps as migration_steps
@@ -56,7 +56,7 @@ def test_the_holds_and_their_evidence_survive(version: str, tmp_path: Path) -> N
         assert (skipped(TargetId("other", "lxc:999")), by_name) == SKIPPED[version]
         assert [name for own in histories.values() for name, _ in own.versions.confirmed] == CONFIRMED.get(version, [])
         assert [name for own in histories.values() for name, _ in own.released] == RELEASED.get(version, [])
-        assert story.of_team(tx, team_id).keys() >= histories.keys()
+        assert target_details.of_team(tx, team_id).keys() >= histories.keys()
 
     with closing(data_of(version, tmp_path)) as database:
         migration_steps.upgrade(database)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import patch_story
+from nanny_ops.control.failure_details import patch_details
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import verdict as patch_verdict
@@ -65,7 +65,7 @@ class Restorable(Fleet):
 
 
 def main_lines(tx: Tx, patch: StoredOrder) -> list[str]:
-    record = patch_story.of(tx, patch, patch_verdict.of(patch)).as_record()
+    record = patch_details.of(tx, patch, patch_verdict.of(patch)).as_record()
     return record_text.labelled(record.only(*MAIN_FIELDS, "planned"))
 
 

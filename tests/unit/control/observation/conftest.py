@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
@@ -64,8 +64,8 @@ class ObservedFleet(TroubledFleet):
         ]
 
     @property
-    def shop(self) -> story.TargetStory:
-        return self.database.read_now(lambda tx: story.at(tx, TEAM, SHOP))
+    def shop(self) -> target_details.TargetDetails:
+        return self.database.read_now(lambda tx: target_details.at(tx, TEAM, SHOP))
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from sqlalchemy import func, select
 from nanny_ops.control.admin import retention
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.observation import checks
 from nanny_ops.control.orders import order_service
@@ -121,7 +121,7 @@ def test_a_check_changes_no_list_event_or_pending_update(sim: ObservedFleet, tmp
 def test_a_failed_check_is_named_until_one_succeeds(sim: ObservedFleet) -> None:
     sim.found["shop"] = None
     sim.wait(3)
-    assert "did not answer" in sim.database.read_now(lambda tx: story.unread(tx, [TEAM]))["shop"]
+    assert "did not answer" in sim.database.read_now(lambda tx: target_details.unread(tx, [TEAM]))["shop"]
     assert sim.mails() == []
     sim.sees("shop")
     assert sim.shop.story is None

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.observation import confirmation
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.text.clock import stamp
@@ -26,7 +26,7 @@ def test_a_failure_without_evidence_names_no_cause_and_holds_nothing(sim: Observ
     assert "; last patched at" in shop.story.summary
     assert no_search.startswith("No search is possible")
     assert shop.story.next_step.count("'nanny-ops ") == 1
-    (line,) = sim.database.read_now(lambda tx: story.weak_symptoms(tx, [TEAM]))
+    (line,) = sim.database.read_now(lambda tx: target_details.weak_symptoms(tx, [TEAM]))
     assert line.startswith("shop: the job export.service fails (")
     assert left_by_patch(sim) == []
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
@@ -45,7 +45,7 @@ def undos(fleet: PackagedFleet) -> list[Job]:
 
 
 def state(fleet: PackagedFleet, name: str = "shop") -> str:
-    stories = fleet.database.read_now(lambda tx: story.of_team(tx, TEAM)).values()
+    stories = fleet.database.read_now(lambda tx: target_details.of_team(tx, TEAM)).values()
     return next((one.condition.state for one in stories if one.name == name), "works")
 
 

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patch_records.spec import PatchSpec
@@ -120,7 +120,10 @@ def test_a_loss_that_stays_is_listed_until_it_ends(database: Database, now: date
             report = replace(found.report, end=StepEnd.LOSS_STAYS, suspects=[], service_changes=[FAILED])
             return replace(found, outcome="rollback_failed", report=report)
 
-    fleet, listed = LosesByItself(database, now), partial(story.at, team_id=TEAM, place=TargetId("c", "lxc:100"))
+    fleet, listed = (
+        LosesByItself(database, now),
+        partial(target_details.at, team_id=TEAM, place=TargetId("c", "lxc:100")),
+    )
     fleet.shop.broken_by = {("shop", 2)}
     night(fleet)
     fleet.publish("a")

@@ -9,7 +9,7 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests, snapshots
-from nanny_ops.control.failure_details import story
+from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures.store.failure_history_store import FAILURE_HISTORY_KEY
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.protocol import record_text
@@ -101,7 +101,7 @@ def test_a_damage_that_an_earlier_release_has_stored_has_a_story(sim: TroubledFl
 
 def test_more_broken_guests_cost_no_more_queries(sim: TroubledFleet) -> None:
     def queries() -> int:
-        return cost_of(sim.database, lambda tx: story.by_id(tx, [TEAM])).queries
+        return cost_of(sim.database, lambda tx: target_details.by_id(tx, [TEAM])).queries
 
     sim.leave("shop", "needs_repair")
     before = queries()

@@ -1,10 +1,10 @@
-"""The story of one patch, for its mail, its item in a report and its page. Its next step is that of today."""
+"""The failure details of one patch, for its mail, its item in a report and its page, with today's next step."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import downgrade_repair, next_steps, story, tries_story, way_back
+from nanny_ops.control.failure_details import downgrade_repair, next_steps, target_details, tries_details, way_back
 from nanny_ops.control.failures import condition, failure_history, held_versions
 from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -29,38 +29,41 @@ _SURVIVED = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
 
 
 def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = False) -> Story:
-    """Return the story of a patch by its own verdict or its rollout's; with ``is_shown`` the reader sees its page."""
+    """Return the details of a patch by its verdict or its rollout's; with ``is_shown`` the reader sees its page."""
     verdict = downgrade_repair.verdict_after_bisection(tx, next_steps.corrected_verdict(tx, patch, verdict))
     own, named = failure_history.of_target(tx, patch), next_steps.in_command(tx, patch)
-    told = _with_history(story.of_verdict(patch.id, verdict), next_steps.record(tx, patch, verdict), own)
+    told = _with_history(target_details.of_verdict(patch.id, verdict), next_steps.record(tx, patch, verdict), own)
     stored = verdict.search.held if verdict.search else []
     if stored and not any((one.name, one.version) in own.held for one in stored):  # released or replaced since
         told = told.replacing(held=None)
     told = told.with_record(result_record.merged(told.as_record(), downgrade_repair.repair_record(tx, patch, verdict)))
     if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
-        told = story.as_lasting_loss(told, verdict)
+        told = target_details.as_lasting_loss(told, verdict)
     known, rest = _known_step(tx, patch, verdict, own)
     if known.values("status"):  # today's status replaces that at the end of the patch
         told = told.replacing(status=None)
     if own.order_id == patch.id and own.has_failed and condition.of(own).state == "given_up":
         told = told.replacing(planned=next_steps.suspension(own))
-        known, rest = _actions_of(story.at(tx, patch.team_id, status_update.place(tx, patch))), rest.without(*_SURVIVED)
+        known, rest = (
+            _actions_of(target_details.at(tx, patch.team_id, status_update.place(tx, patch))),
+            rest.without(*_SURVIVED),
+        )
     snapshot = way_back.of_patch(tx, patch, verdict).snapshot
     is_upgrade = is_release_upgrade(patch)
     remedies = rest.actions(patch.target, patch.id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=named)
     record = result_record.merged(known, told.as_record()).adding(action=remedies)
     if verdict.is_restored or (verdict.search and verdict.search.rollbacks):
-        record = result_record.merged(record, tries_story.intake([_report_of(tx, patch)]))
+        record = result_record.merged(record, tries_details.intake([_report_of(tx, patch)]))
     return told.with_record(record)
 
 
 def of_any(tx: Tx, order: StoredOrder | None, verdict: TargetVerdict, target: str) -> Story:
-    """Return the story of a target of some work, which may have failed before its patch, or at another order."""
+    """Return the details of a target of some work, which may have failed before its patch, or at another order."""
     if order is not None and order.kind == "patch":
         return of(tx, order, verdict)
     order_id = order.id if order else ""
     actions = verdict.actions(target, order_id, guest=status_update.guest_in_command(tx, order))
-    return story.of_verdict(order_id, verdict).adding(action=actions)
+    return target_details.of_verdict(order_id, verdict).adding(action=actions)
 
 
 def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
@@ -72,7 +75,7 @@ def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         return []
     lines = ["a later patch followed, so this task need not be repeated"]
     # No later patch brings discarded data back.
-    lines += tries_story.intake([_report_of(tx, patch)]).values("note")
+    lines += tries_details.intake([_report_of(tx, patch)]).values("note")
     tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
     if held := sorted(tried.intersection(own.suspects)):
         lines.append(f"still held: {held_text.describe(held)}")
@@ -83,7 +86,7 @@ def downgrade_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[s
     """Return today's offer of a downgrade as labelled lines, if the target still needs repair after this patch."""
     if verdict.level not in DOWN:
         return []
-    today = story.at(tx, patch.team_id, status_update.place(tx, patch))
+    today = target_details.at(tx, patch.team_id, status_update.place(tx, patch))
     if not (today.story and today.story.order_id == patch.id and today.condition.may_be_broken):
         return []
     return record_text.labelled(today.offer.record())
@@ -112,7 +115,7 @@ def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Stor
     return told.with_record(result_record.merged(record, today))
 
 
-def _actions_of(today: story.TargetStory) -> ResultRecord:
+def _actions_of(today: target_details.TargetDetails) -> ResultRecord:
     return result_record.of(action=today.story.as_record().advice() if today.story else None)
 
 
@@ -131,11 +134,15 @@ def _known_step(
     if verdict.level in DOWN:
         rest = verdict.without(*_SURVIVED, "loss_stays", *(reason.code for reason in verdict.repair_only().reasons))
         if _is_mended(patch, own):
-            return result_record.of(status=story.MENDED), rest
-        today = story.at(tx, patch.team_id, status_update.place(tx, patch))
+            return result_record.of(status=target_details.MENDED), rest
+        today = target_details.at(tx, patch.team_id, status_update.place(tx, patch))
         harmful = (patch.id, patch.request_as(PatchSpec).verifies)
         if today.story and today.condition.may_be_broken and today.story.order_id in harmful:
-            status = story.UNCHECKED if story.UNCHECKED in today.story.as_record().values("status") else None
+            status = (
+                target_details.UNCHECKED
+                if target_details.UNCHECKED in today.story.as_record().values("status")
+                else None
+            )
             return _actions_of(today).adding(status=status, note=today.offer.notes), rest
     elif sequel(tx, patch, verdict):
         return ResultRecord(), verdict.without(*_SURVIVED)

@@ -1,4 +1,4 @@
-"""What a search for the faulty update, or a running downgrade, changes in the story of its target."""
+"""What a search for the faulty update, or a running downgrade, changes in the failure details of its target."""
 
 from dataclasses import replace
 
@@ -11,7 +11,7 @@ from nanny_ops.protocol.text import local_times
 
 
 def while_running(story: Story | None, search: RunningSearch, own: FailureHistory, held: list[str]) -> Story:
-    """Return a story without its causes and actions, which describe a trial state. ``held`` has the other holds."""
+    """Return details without their causes and actions, which describe a trial state. ``held`` has the other holds."""
     story = story or Story()
     temporary = held_text.describe(one for one in own.held if one in search.versions)
     headline = "search for the faulty update is running"
@@ -40,7 +40,7 @@ def while_running(story: Story | None, search: RunningSearch, own: FailureHistor
 
 
 def while_downgrading(story: Story, order_id: str) -> Story:
-    """Return a story without its verdict, which only the last check of the downgrade can give."""
+    """Return details without their verdict, which only the last check of the downgrade can give."""
     record = story.as_record().only("failure", "log", "cause", "held", "data_loss", "kept_state", "recovery")
     record = record.replacing(
         "downgrade is running",
@@ -51,7 +51,7 @@ def while_downgrading(story: Story, order_id: str) -> Story:
 
 
 def with_failed_test(story: Story | None, test: FailedTest) -> Story:
-    """Return a story with the last result of the admin's own test. No check repeats that test, so it is no status."""
+    """Return details with the last result of the admin's own test. No check repeats that test, so it is no status."""
     fact = f"your test failed with all updates installed, in the search that ended {local_times.moment(test.at)}"
     if story is not None:
         return story.adding(note=fact)

@@ -17,12 +17,12 @@ from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.text.shortening import shortened
 from nanny_ops.protocol.updater import is_application, spelled_out
 
-#: The further failures that a story lists, and the characters of a log line in such a list.
+#: The further failures that the details list, and the characters of a log line in such a list.
 NAMED, MAX_QUOTE = 3, 200
 
 
 def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
-    """Return the story of one failure, without its offer; ``named`` stands for the target in a command."""
+    """Return the details of one failure, without their offer; ``named`` stands for the target in a command."""
     symptom = first.symptom
     of_patch = [one for one in symptom.suspects if one.patch_id == symptom.patch_id]
     is_foreign = any(one.foreign for one in (first.cause.updates if first.cause else of_patch))

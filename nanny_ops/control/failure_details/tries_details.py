@@ -1,10 +1,10 @@
-"""The story of a guest whose tries have ended without a failed last check."""
+"""The failure details of a guest whose tries have ended without a failed last check."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failure_details import next_steps, story
+from nanny_ops.control.failure_details import next_steps, target_details
 from nanny_ops.control.failures import condition, held_versions
 from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.holds import pinning
@@ -58,7 +58,7 @@ class Tries:
 
 
 def details_of_tries(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
-    """Return the story; ``lacks_fixes`` if the guest goes without a security update because of the failure."""
+    """Return the details; ``lacks_fixes`` if the guest goes without a security update because of the failure."""
     search = tries.record
     told = Story(
         order_id=tries.patch.id,
@@ -105,7 +105,7 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> Resul
     search, history = tries.record, tries.history
     named, found = status_update.guest_in_command(tx, tries.patch), ResultRecord()
     if tries.has_loss or condition.of(history).may_be_broken:
-        today = story.at(tx, tries.patch.team_id, status_update.place(tx, tries.patch))
+        today = target_details.at(tx, tries.patch.team_id, status_update.place(tx, tries.patch))
         if today.story and today.condition.may_be_broken:
             found = found.adding(action=today.story.as_record().advice())
         else:

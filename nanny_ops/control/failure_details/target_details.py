@@ -1,4 +1,4 @@
-"""The story of a guest or a host as it is today. Lists ask too, so it reads no order."""
+"""Today's failure details of a guest or a host. Lists show them too, so this module reads no order."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
@@ -7,12 +7,12 @@ from datetime import datetime
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failure_details import (
+    downgrade_details,
     downgrade_offer,
     downgrade_repair,
-    downgrade_story,
     next_steps,
-    regression_story,
-    search_story,
+    regression_details,
+    search_details,
     way_back,
 )
 from nanny_ops.control.failure_details.way_back import HarmfulPatch, WayBack
@@ -44,26 +44,26 @@ _LASTING: tuple[FieldName, ...] = (
 
 
 @dataclass(frozen=True, kw_only=True)
-class TargetStory:
-    """A guest or a host with its condition. It has a story if it needs attention, or a failure still has effects."""
+class TargetDetails:
+    """A guest or a host with its condition, and with details if it needs attention or a failure still has effects."""
 
     name: str = ""
     condition: Condition = condition.WORKS
     story: Story | None = None
-    #: When a patch has last added to the failure that the story tells.
+    #: When a patch has last added to the failure that the details describe.
     failed_at: datetime = EPOCH
     #: What its last regression check could not read.
     unread: str = ""
     #: A line for each failure that is not listed as needing attention.
     minor_failures: list[str] = field(default_factory=list)
-    #: Whether its story is that of an outage or of an admin's failing check, for which no cause is known.
+    #: Whether its details are those of an outage or of an admin's failing check, for which no cause is known.
     is_urgent: bool = False
     #: The part of its next step that is about a downgrade.
     offer: downgrade_offer.Offer = field(default_factory=downgrade_offer.Offer)
 
     @property
     def needs_attention(self) -> bool:
-        """Return whether an admin should read its story."""
+        """Return whether an admin should read its failure details."""
         return self.condition.needs_attention or self.is_urgent
 
     @property
@@ -78,42 +78,42 @@ class TargetStory:
 
 
 #: A target of which no failure is known.
-SOUND = TargetStory()
+SOUND = TargetDetails()
 
 
-def at(tx: Tx, team_id: str, place: TargetId) -> TargetStory:
-    """Return the condition and story of one target."""
+def at(tx: Tx, team_id: str, place: TargetId) -> TargetDetails:
+    """Return the condition and failure details of one target."""
     return _of_histories(tx, team_id, {place: failure_history.at(tx, place)})[place]
 
 
-def of_team(tx: Tx, team_id: str) -> dict[TargetId, TargetStory]:
+def of_team(tx: Tx, team_id: str) -> dict[TargetId, TargetDetails]:
     """Return those of a team by place, also of destroyed guests; a target that is missing is :data:`SOUND`."""
 
-    def read() -> dict[TargetId, TargetStory]:
+    def read() -> dict[TargetId, TargetDetails]:
         searched = dict.fromkeys(searches.running(tx, team_id), FailureHistory())
         return _of_histories(tx, team_id, searched | failure_history.of_team(tx, team_id))
 
     return tx.found(("stories", team_id), read)
 
 
-def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
+def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetDetails]:
     """Return those of existing guests by their ids, and of hosts by those of their agents, as :func:`of_team` does."""
     return tx.found(("stories by id", *teams), lambda: _by_id(tx, teams))
 
 
-def _by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
+def _by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetDetails]:
     found = {}
     for team_id in teams:
-        if not (stories := of_team(tx, team_id)):
+        if not (all_details := of_team(tx, team_id)):
             continue
-        keys = {place: target_key.parse(place.key) for place in stories}
+        keys = {place: target_key.parse(place.key) for place in all_details}
         guests = {(guest.scope, str(guest.vmid)): guest for guest in record_store.names(tx, team_id)}
         agents = agent_store.get_many(tx, [key.agent_id for key in keys.values() if key.is_host])
         for place, key in keys.items():
             if guest := guests.get((place.scope, key.vmid)):
-                found[guest.id] = replace(stories[place], name=guest.name)
+                found[guest.id] = replace(all_details[place], name=guest.name)
             elif (agent := agents.get(key.agent_id)) and agent.status != "revoked":
-                found[agent.id] = replace(stories[place], name=agent.hostname)
+                found[agent.id] = replace(all_details[place], name=agent.hostname)
     return found
 
 
@@ -129,7 +129,7 @@ def weak_symptoms(tx: Tx, teams: Collection[str]) -> list[str]:
 
 
 def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
-    """Return the story that a verdict alone can tell, without actions."""
+    """Return the failure details that a verdict alone can tell, without actions."""
     breakage = verdict.breakage or Breakage()
     story = Story(
         order_id=order_id,
@@ -142,7 +142,7 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
 
 
 def as_lasting_loss(story: Story, verdict: TargetVerdict) -> Story:
-    """Return the story of a rollback that worked, and did not fix the failure."""
+    """Return the failure details of a rollback that worked, and did not fix the failure."""
     code, discarded = CODES["loss_stays"], verdict.discarded()
     return story.replacing(
         code.words,
@@ -155,12 +155,14 @@ def as_lasting_loss(story: Story, verdict: TargetVerdict) -> Story:
 
 
 def of_regression(tx: Tx, team_id: str, place: TargetId, own: FailureHistory, first: KnownRegression) -> Story:
-    """Return the story of one failure of a target, with or without a cause."""
+    """Return the details of one failure of a target, with or without a cause."""
     named = naming.of_target(tx, team_id, place, own.name)
-    return _with_offer(regression_story.of(own, first, named), downgrade_story.for_regression(tx, place, named, first))
+    return _with_offer(
+        regression_details.of(own, first, named), downgrade_details.for_regression(tx, place, named, first)
+    )
 
 
-def _of_histories(tx: Tx, team_id: str, histories: Mapping[TargetId, FailureHistory]) -> dict[TargetId, TargetStory]:
+def _of_histories(tx: Tx, team_id: str, histories: Mapping[TargetId, FailureHistory]) -> dict[TargetId, TargetDetails]:
     patches = {
         place: HarmfulPatch(own.damage.order_id, own.damage.known_verdict, own.damaged_at)
         for place, own in histories.items()
@@ -181,48 +183,48 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[TargetId, FailureHist
         told = _of_history(tx, place, own, named, held, ways.get(place))
         if search := running.get(place):
             lasting = held_versions.held(own, [one for one in held if one not in search.versions])
-            story = search_story.while_running(told.story, search, own, lasting)
+            story = search_details.while_running(told.story, search, own, lasting)
             told = replace(told, story=story, offer=downgrade_offer.Offer())
         elif told.story and place in downgrades:
-            story = search_story.while_downgrading(told.story, downgrades[place])
+            story = search_details.while_downgrading(told.story, downgrades[place])
             told = replace(told, story=story, offer=downgrade_offer.Offer())
         elif test := own.current_failed_test:
-            told = replace(told, story=search_story.with_failed_test(told.story, test))
+            told = replace(told, story=search_details.with_failed_test(told.story, test))
         found[place] = told
     return found
 
 
 def _of_history(
     tx: Tx, place: TargetId, own: FailureHistory, named: str, held: list[Version], way: WayBack | None
-) -> TargetStory:
+) -> TargetDetails:
     if own.harm is not None and own.harm.is_repaired_by_downgrade:
         own = replace(
             own, harm=replace(own.harm, verdict=downgrade_repair.verdict_after_bisection(tx, own.harm.verdict))
         )
-    told = TargetStory(name=own.name, condition=condition.of(own), unread=" ".join(own.unread))
+    told = TargetDetails(name=own.name, condition=condition.of(own), unread=" ".join(own.unread))
     first, offer, failed_at = own.first_symptom, downgrade_offer.Offer(), own.broken_at
     story: Story | None
     if own.damage is not None and way is not None and not own.damage.has_outlasted_rollback:
         story = _of_damage(own, own.damage, way, place.key, named)
         if not (way.is_taken or own.damage.is_only_doubt):
-            offer = downgrade_story.for_damage(tx, place, named, own)
+            offer = downgrade_details.for_damage(tx, place, named, own)
             story = _with_offer(story, offer)
     elif (loss := own.damage or own.loss) is not None:
         story, failed_at = _of_loss(own, loss, named), own.broken_at if own.damage else own.lost_at
     else:
         story = _of_working(own, held, named)
         if first is not None and not own.is_hopeless:
-            offer = downgrade_story.for_regression(tx, place, named, first)
-            # A minor failure does not replace the story of a failed patch.
+            offer = downgrade_details.for_regression(tx, place, named, first)
+            # A minor failure does not replace the failure details of a failed patch.
             if first.needs_attention or not (story and (own.harm or own.is_half_installed)):
-                story = regression_story.of(own, first, named).adding(note=regression_story.notes(own, but=first))
+                story = regression_details.of(own, first, named).adding(note=regression_details.notes(own, but=first))
                 story = _with_held(_with_offer(story, offer), own, held)
                 return _with_failures(replace(told, story=story, offer=offer), own)
             if not story.next_step:
                 story = story.adding(note=offer.notes, action=offer.actions)
-    if notes := regression_story.notes(own):
+    if notes := regression_details.notes(own):
         story = (story or Story()).adding(note=notes)
-    minor = [] if told.needs_attention else regression_story.lines(own.failures)
+    minor = [] if told.needs_attention else regression_details.lines(own.failures)
     story = story and _with_held(story, own, held)
     return replace(told, story=story, offer=offer, failed_at=failed_at, minor_failures=minor)
 
@@ -231,14 +233,14 @@ def _with_held(story: Story, own: FailureHistory, held: list[Version]) -> Story:
     return replace(story, held=held_versions.with_proofs(own, held)).replacing(held=held_versions.held(own, held))
 
 
-def _with_failures(told: TargetStory, own: FailureHistory) -> TargetStory:
-    """Complete a target whose story is that of its most serious failure."""
+def _with_failures(told: TargetDetails, own: FailureHistory) -> TargetDetails:
+    """Complete a target whose details are those of its most serious failure."""
     urgent = [one for one in own.failures if one.needs_attention]
     return replace(
         told,
         failed_at=max(one.found_at for one in urgent or own.failures),
         is_urgent=bool(urgent) and own.regression is None,
-        minor_failures=[] if urgent else regression_story.lines(own.failures),
+        minor_failures=[] if urgent else regression_details.lines(own.failures),
     )
 
 
@@ -314,7 +316,7 @@ def _accept(named: str) -> Advice:
 
 
 def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story | None:
-    """Return the story of a target that works, for as long as its failure keeps an update from it."""
+    """Return the failure details of a target that works, for as long as its failure keeps an update from it."""
     harm = own.harm
     if not (held or (harm and harm.order_id == own.order_id) or own.is_hopeless or own.is_half_installed):
         return None
@@ -332,7 +334,7 @@ def _of_working(own: FailureHistory, held: list[Version], named: str) -> Story |
 
 
 def _of_undone(own: FailureHistory) -> Story:
-    """Return the story of a target whose held versions come from no failed patch, or from one that is not stored."""
+    """Return the details of a target whose held versions come from no failed patch, or from one that is not stored."""
     ended, was_rolled_back = downgrade_offer.ended(own), not set(own.undone) <= set(own.downgraded)
     record = result_record.of(
         "rolled back by an admin" if was_rolled_back else "downgraded" if own.undone else "updates held",
