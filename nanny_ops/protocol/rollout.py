@@ -443,7 +443,7 @@ class RolloutTarget:
     @property
     def is_left_broken(self) -> bool:
         """Return whether all its steps have succeeded, but it has lost a function that no rollback brought back."""
-        return self.state == "succeeded" and self.verdict is not None and self.verdict.has_lasting_loss
+        return self.state == "succeeded" and self.verdict is not None and self.verdict.has_lasting_failure
 
 
 @dataclass(frozen=True, kw_only=True)

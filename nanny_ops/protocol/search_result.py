@@ -16,8 +16,8 @@ _IN_HEADLINE = 2
 def of(search: SearchRecord) -> ResultRecord:
     """Return the record of the patches, without their first failure."""
     proofs = {(one.name, one.version): one.proof for one in search.held}
-    has_loss = any(one.result == "loss_stays" for one in search.tries)
-    is_cleared = not search.held and search.stop == "done" and bool(search.kept) and not has_loss
+    has_lasting_failure = any(one.result == "loss_stays" for one in search.tries)
+    is_cleared = not search.held and search.stop == "done" and bool(search.kept) and not has_lasting_failure
     found = result_record.of(
         headline(search),
         cause="not found: the failure did not recur, so no update is held" if is_cleared else held_text.causes(proofs),

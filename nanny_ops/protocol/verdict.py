@@ -664,17 +664,17 @@ class TargetVerdict:
     @property
     def tone(self) -> Tone:
         """Return its colour."""
-        return "bad" if self.has_lasting_loss else TONES[self.level]
+        return "bad" if self.has_lasting_failure else TONES[self.level]
 
     @property
-    def has_lasting_loss(self) -> bool:
+    def has_lasting_failure(self) -> bool:
         """Return whether a loss has outlasted its rollback. The level hides that, since no update is at fault."""
         return self.reason("loss_stays") is not None
 
     @property
     def is_restored(self) -> bool:
         """Return whether a rollback has ended what its patch broke."""
-        return self.reason(Outcome.ROLLED_BACK) is not None and self.level not in DOWN and not self.has_lasting_loss
+        return self.reason(Outcome.ROLLED_BACK) is not None and self.level not in DOWN and not self.has_lasting_failure
 
     @property
     def is_repaired(self) -> bool:
@@ -823,7 +823,7 @@ class TargetVerdict:
     def _headline(self) -> str:
         if not self.reasons:
             return "updated" if self.changed else "completed"
-        if self.has_lasting_loss and self.level not in DOWN:
+        if self.has_lasting_failure and self.level not in DOWN:
             return CODES["loss_stays"].words
         first, search = self.reasons[0], self.search
         if search is not None and search.is_search and first.code in (*SEARCHED, Outcome.ROLLED_BACK):
@@ -864,7 +864,7 @@ class TargetVerdict:
         if self.breakage is not None:
             return None
         first = Breakage(what="\n".join(search.symptom), subject=search.log_source, line=search.log_line)
-        return first.record(is_restored=search.first.is_rolled_back and not self.has_lasting_loss)
+        return first.record(is_restored=search.first.is_rolled_back and not self.has_lasting_failure)
 
 
 def count(verdicts: Iterable[TargetVerdict]) -> dict[str, int]:

@@ -38,7 +38,7 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
         told = told.replacing(held=None)
     told = told.with_record(result_record.merged(told.as_record(), downgrade_repair.repair_record(tx, patch, verdict)))
     if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
-        told = target_details.as_lasting_loss(told, verdict)
+        told = target_details.as_lasting_failure(told, verdict)
     known, rest = _known_step(tx, patch, verdict, own)
     if known.values("status"):  # today's status replaces that at the end of the patch
         told = told.replacing(status=None)

@@ -141,7 +141,7 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
     return story.with_record(verdict.record())
 
 
-def as_lasting_loss(story: Story, verdict: TargetVerdict) -> Story:
+def as_lasting_failure(story: Story, verdict: TargetVerdict) -> Story:
     """Return the failure details of a rollback that worked, and did not fix the failure."""
     code, discarded = CODES["loss_stays"], verdict.discarded()
     return story.replacing(
@@ -210,7 +210,7 @@ def _of_history(
             offer = downgrade_details.for_damage(tx, place, named, own)
             story = _with_offer(story, offer)
     elif (loss := own.damage or own.loss) is not None:
-        story, failed_at = _of_loss(own, loss, named), own.broken_at if own.damage else own.lost_at
+        story, failed_at = _of_lasting_failure(own, loss, named), own.broken_at if own.damage else own.lost_at
     else:
         story = _of_working(own, held, named)
         if first is not None and not own.is_hopeless:
@@ -285,8 +285,8 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
     )
 
 
-def _of_loss(own: FailureHistory, loss: Damage, named: str) -> Story:
-    return as_lasting_loss(_of_stored(loss, loss.known_verdict), loss.known_verdict).adding(
+def _of_lasting_failure(own: FailureHistory, loss: Damage, named: str) -> Story:
+    return as_lasting_failure(_of_stored(loss, loss.known_verdict), loss.known_verdict).adding(
         note=_unrepaired(loss.since or own.lost_at),
         planned=None if own.damage or own.is_hopeless else "later runs continue to install updates",
         action=[*CODES["loss_stays"].actions, _accept(named)],

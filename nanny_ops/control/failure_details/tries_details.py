@@ -20,7 +20,9 @@ from nanny_ops.protocol.search import SearchRecord, Try
 from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.verdict import CODES
 
-_LOSS_ENDED = "a health check passed since, or the failure was accepted; the cause is unknown, so the failure may recur"
+_FAILURE_ENDED = (
+    "a health check passed since, or the failure was accepted; the cause is unknown, so the failure may recur"
+)
 _INTAKE = {"database": "writes to a database", "web": "web requests that write"}
 
 
@@ -52,7 +54,7 @@ class Tries:
         return bool(changing) and health.was_checked(self.reports[changing[-1].order_id])
 
     @property
-    def has_loss(self) -> bool:
+    def has_lasting_failure(self) -> bool:
         """Return whether a rollback has not brought a function back."""
         return any(one.result == "loss_stays" for one in self.record.tries)
 
@@ -63,19 +65,21 @@ def details_of_tries(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
     told = Story(
         order_id=tries.patch.id,
         symptom="\n".join(search.symptom),
-        is_restored=tries.failure.is_rolled_back and not tries.has_loss,
+        is_restored=tries.failure.is_rolled_back and not tries.has_lasting_failure,
         log_line=search.log_line,
         log_source=search.log_source,
     )
     held = [one for one in search.held if (one.name, one.version) in tries.held]
     caveat = phrases.value(pinning.caveat(tx, status_update.place(tx, tries.patch), tries.held))
     found = search_result.of(search).replacing(
-        CODES["loss_stays"].words if tries.has_loss else None,
+        CODES["loss_stays"].words if tries.has_lasting_failure else None,
         status=_status(tries),
         held=held_versions.held(tries.history, tries.held),
     )
     notes = [
-        "the faulty update caused a second failure, which a rollback fixed" if tries.has_loss and search.held else "",
+        "the faulty update caused a second failure, which a rollback fixed"
+        if tries.has_lasting_failure and search.held
+        else "",
         "the hold was released or has expired since" if search.held and not held else "",
         caveat,
         *next_steps.overwritten(tx, tries.patch),
@@ -93,7 +97,7 @@ def intake(reports: Iterable[PatchReport]) -> ResultRecord:
 
 
 def _status(tries: Tries) -> str:
-    if tries.has_loss:
+    if tries.has_lasting_failure:
         return CODES["loss_stays"].fact
     today = condition.of(tries.history)
     if today.has_fault:
@@ -104,12 +108,12 @@ def _status(tries: Tries) -> str:
 def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> ResultRecord:
     search, history = tries.record, tries.history
     named, found = status_update.guest_in_command(tx, tries.patch), ResultRecord()
-    if tries.has_loss or condition.of(history).may_be_broken:
+    if tries.has_lasting_failure or condition.of(history).may_be_broken:
         today = target_details.at(tx, tries.patch.team_id, status_update.place(tx, tries.patch))
         if today.story and today.condition.may_be_broken:
             found = found.adding(action=today.story.as_record().advice())
         else:
-            found = found.adding(note=_LOSS_ENDED)
+            found = found.adding(note=_FAILURE_ENDED)
     if search.rollbacks:
         found = result_record.merged(found, intake(tries.reports.values()))
     if history.versions.needs_admin or history.is_hopeless:

@@ -418,7 +418,7 @@ def acquit(tx: Tx, place: TargetId, order_id: str, symptom: str) -> None:
         put(tx, status, new)
 
 
-def set_loss_apart(tx: Tx, place: TargetId, order_id: str, symptom: str) -> None:
+def set_failure_apart(tx: Tx, place: TargetId, order_id: str, symptom: str) -> None:
     """Keep a patch's suspects, and allow its other updates despite a second loss that outlasted the rollback."""
     status = patch_status_store.find(tx, *place)
     own = at(tx, place)
@@ -479,7 +479,7 @@ def repaired(tx: Tx, place: TargetId, order_id: str, now: datetime) -> None:
         put(tx, status, replace(own, damage=None, restored_at=now))
 
 
-def accept_loss(tx: Tx, place: TargetId, now: datetime) -> None:
+def accept_failure(tx: Tx, place: TargetId, now: datetime) -> None:
     """Record an admin's word that a target needs no repair. That does not clear its suspects for the other targets."""
     status = patch_status_store.find(tx, *place)
     own = at(tx, place)

@@ -134,7 +134,7 @@ def of_target(target: Planned) -> Mark:
     if not target.verdict:
         return Mark.SKIPPED if target.state == "skipped" else Mark.RUNNING
     verdict = patch_verdict.read(target.verdict)
-    if verdict.level == "degraded" or verdict.has_lasting_loss:
+    if verdict.level == "degraded" or verdict.has_lasting_failure:
         return Mark.BROKEN
     if verdict.level == "unknown":
         return Mark.UNKNOWN

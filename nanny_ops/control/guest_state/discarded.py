@@ -19,7 +19,7 @@ from nanny_ops.protocol.result_record import ResultRecord
 SHOWN_FOR = timedelta(days=7)
 
 
-class Loss(NamedTuple):
+class DataLoss(NamedTuple):
     """An attempt with the periods that it has discarded, and the states that it has kept."""
 
     attempt: Attempt
@@ -28,25 +28,27 @@ class Loss(NamedTuple):
     is_requested: bool = False
 
 
-def find(tx: Tx, history: History, now: datetime) -> dict[str, list[Loss]]:
+def find(tx: Tx, history: History, now: datetime) -> dict[str, list[DataLoss]]:
     """Return the losses by the id of their machine, oldest first."""
     since = now - SHOWN_FOR
     recent = {one.order_id: one for one in history.troubles if one.order_id and one.at >= since}
     of_targets = store.target_verdicts(tx, [(one.parent_id, one.machine) for one in recent.values() if one.parent_id])
     of_orders = store.order_verdicts(tx, recent)
-    found = defaultdict[str, list[Loss]](list)
+    found = defaultdict[str, list[DataLoss]](list)
     for one in recent.values():
         # That of a rollout also has its earlier patches, and a rollback after the reboot.
         stored = of_targets.get((one.parent_id, *one.machine.place)) or of_orders.get(one.order_id)
         if stored and (values := (verdict := patch_verdict.read(stored)).discarded()):
-            found[one.machine.id].append(Loss(one, verdict.kept().adding(data_loss=values)))
+            found[one.machine.id].append(DataLoss(one, verdict.kept().adding(data_loss=values)))
     for order in store.rollbacks_by_admins(tx, history.teams, since, rollback.DONE):
         if machine := history.machines.at(status_update.place(tx, order), order.created_at):
             requested = Attempt(machine, order.created_at, Mark.ROLLED_BACK, order.id)
-            found[machine.id].append(Loss(requested, rollback.discarded(tx, order), is_requested=True))
+            found[machine.id].append(DataLoss(requested, rollback.discarded(tx, order), is_requested=True))
     for place, some in outside_rollbacks_of_teams(tx, history.teams).items():
         for outside in some:
             if outside.at >= since and (machine := history.machines.at(place, outside.since)):
                 undone = Attempt(machine, outside.at, Mark.ROLLED_BACK, outside.patch_id)
-                found[machine.id].append(Loss(undone, result_record.of(data_loss=outside.data_loss), is_requested=True))
+                found[machine.id].append(
+                    DataLoss(undone, result_record.of(data_loss=outside.data_loss), is_requested=True)
+                )
     return {key: sorted(losses, key=lambda loss: loss.attempt.at) for key, losses in found.items()}

@@ -18,7 +18,7 @@ from nanny_ops.control.failures.searches import RunningSearch
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.guest_state import discarded, entries, undone_fixes
 from nanny_ops.control.guest_state.attempt import Attempt, Mark
-from nanny_ops.control.guest_state.discarded import Loss
+from nanny_ops.control.guest_state.discarded import DataLoss
 from nanny_ops.control.guest_state.entries import Told
 from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.guest_state.store import Machine
@@ -39,7 +39,7 @@ from nanny_ops.protocol.verdict import DOWN
 
 #: ``warn``: it works, and there is something to do or to check. ``ok``: there is nothing to do.
 Tone = Literal["bad", "warn", "ok"]
-_EARLIER_LOSS = "rolled back after an earlier patch"
+_EARLIER_DATA_LOSS = "rolled back after an earlier patch"
 _REQUESTED = "rolled back by an admin"
 _AUTOMATIC = "earlier rollback, after a failed patch"
 
@@ -105,7 +105,9 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         elif today.needs_attention:
             found[key] = _of_details(machine, today, today.story, found.get(key))
     found |= {
-        key: _with_losses(found.get(key), losses, all_details.get(key, target_details.SOUND), undone_at.get(key, EPOCH))
+        key: _with_data_losses(
+            found.get(key), losses, all_details.get(key, target_details.SOUND), undone_at.get(key, EPOCH)
+        )
         for key, losses in discarded.find(tx, history, now).items()
     }
     excluded = left_alone.excluded(tx, person.teams, now)
@@ -158,7 +160,9 @@ def _event(attempt: Attempt) -> str:
     return f"{attempt.order_id or attempt.parent_id} {attempt.mark}"
 
 
-def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetDetails, undone_at: datetime) -> State:
+def _with_data_losses(
+    state: State | None, losses: Sequence[DataLoss], today: TargetDetails, undone_at: datetime
+) -> State:
     """Return the item of a machine with the data that recent rollbacks discarded, also after further patches.
 
     ``undone_at`` is when an admin has last undone a security update.
@@ -166,7 +170,7 @@ def _with_losses(state: State | None, losses: Sequence[Loss], today: TargetDetai
     last, _, is_requested = losses[-1]
     # What an earlier patch has installed, and the result of its health check, are history after an admin's rollback.
     if state is None or (is_requested and state.tone == "ok" and state.at < last.at):
-        headline = _REQUESTED if is_requested else _EARLIER_LOSS
+        headline = _REQUESTED if is_requested else _EARLIER_DATA_LOSS
         lasting = today.story.as_record().only("cause", "held") if today.story else ResultRecord()
         state = State(
             machine=last.machine,

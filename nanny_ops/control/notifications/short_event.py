@@ -43,6 +43,6 @@ def _fitted(blocks: Sequence[tuple[str, bool]], room: int) -> str:
             break
         kept.append(block)
     if omitted := blocks[len(kept) :]:
-        losses = sum(has_loss for _, has_loss in omitted)
+        losses = sum(has_data_loss for _, has_data_loss in omitted)
         kept.append(f"and {counted(len(omitted), 'more item')}{f', {losses:,} with data loss' if losses else ''}")
     return "\n".join(kept)

@@ -93,4 +93,4 @@ def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
     ends = [after_tries.without_way(verdict_of(item)) for item in targets]
     words = dict.fromkeys([*counts, *verdicts.remarks(ends)])
     tone = verdicts.TONES[verdicts.worst(verdicts.count(ends))]
-    return ListedResult("bad" if any(end.has_lasting_loss for end in ends) else tone, ", ".join(words))
+    return ListedResult("bad" if any(end.has_lasting_failure for end in ends) else tone, ", ".join(words))

@@ -89,7 +89,7 @@ def items(tx: Tx, subject: Subject, *, is_explained: bool) -> Iterator[ReportIte
     elif parent and parent.kind == "rollout" and rollout_store.get(tx, parent.id).reason_code == "no_window":
         record = result_record.of("blocked", failure=failure)
         yield ReportItem(name=subject.label, tone="bad", path=path).with_record(record)
-    yield from _losses_of_maintenance(nodes, path)
+    yield from _failures_of_maintenance(nodes, path)
 
 
 def blocks_schedule(tx: Tx, subject: Subject) -> bool:
@@ -171,7 +171,7 @@ def _not_restored(tx: Tx, nodes: list[MaintenanceNode]) -> list[str]:
     return guest.left(tx, nodes) or [f"Still in maintenance: {', '.join(away)}."]
 
 
-def _losses_of_maintenance(nodes: list[MaintenanceNode], path: str) -> Iterator[ReportItem]:
+def _failures_of_maintenance(nodes: list[MaintenanceNode], path: str) -> Iterator[ReportItem]:
     if downtime := maintenance_plan.downtime(nodes):
         yield ReportItem(name="Guests were down", tone="warn", lines=downtime, path=path)
     last = [gate for node in nodes if node.rebooted for gate in node.gates if gate.name == "ceph"][-1:]

@@ -160,7 +160,7 @@ def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = N
     run.emit("created")
     if run.request.accept_loss and run.request.policy.mode == "apply":
         for target, _ in prepared.plan.entries:
-            failure_history.accept_loss(tx, target.place, now)
+            failure_history.accept_failure(tx, target.place, now)
     if run.request.approvers:
         run.request_approval("The plan needs approval.")
     run.save()

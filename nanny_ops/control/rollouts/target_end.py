@@ -139,7 +139,7 @@ def _after_rollback(run: Run, target: Target, order: StoredOrder, report: PatchR
     broken = verification.report_of(run, target.orders.failed_check)
     if run.request.policy.undo_losses and health.loss_stays(broken.losses(), report.service_changes):
         has_helped = health.blames_updates(broken, report)
-        sentence = health.after_lasting_loss(verification.snapshot_of(run, target), has_helped=has_helped)
+        sentence = health.after_lasting_failure(verification.snapshot_of(run, target), has_helped=has_helped)
         return Ending(StepEnd.LOSS_STAYS, Outcome.ROLLBACK_FAILED, f"{sentence} {cause_of_rollback(run, target)}")
     reason = f"{found.after_rollback(verification.snapshot_of(run, target))} {cause_of_rollback(run, target)}"
     if found.is_acceptable:

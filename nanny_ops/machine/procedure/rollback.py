@@ -75,12 +75,12 @@ def _roll_back(context: JobContext) -> str:
     # The probes do not need the API, so its failure excuses no loss that they have seen.
     if not found.is_acceptable and (unseen := _out_of_sight(context.pve, is_worse=found.state == "worse")):
         return _leave_unchecked(context, steps.name, unseen)
-    if _does_loss_stay(context):
+    if _does_failure_stay(context):
         has_regained = health.has_regained(result.changes(context), result.changes(context, "after_rollback"))
         has_helped = has_regained or _has_failed_package(context)
         if not has_helped:
             context.remember(suspects=[])
-        reason = health.after_lasting_loss(steps.name, has_helped=has_helped)
+        reason = health.after_lasting_failure(steps.name, has_helped=has_helped)
         raise StepFailed(Outcome.ROLLBACK_FAILED, reason, end=StepEnd.LOSS_STAYS)
     if not found.is_acceptable:
         raise StepFailed(Outcome.ROLLBACK_FAILED, found.after_rollback(steps.name))
@@ -103,7 +103,7 @@ def _has_failed_package(context: JobContext) -> bool:
     return any(suspect.why == INSTALLATION for suspect in context.journal.facts.suspects)
 
 
-def _does_loss_stay(context: JobContext) -> bool:
+def _does_failure_stay(context: JobContext) -> bool:
     """Return whether the guest went back for a loss that it still has."""
     watch = result.watch(context)
     if not context.plan.undo_losses or watch is None or watch.result != "broken":

@@ -42,7 +42,7 @@ def loss_stays(patched: Sequence[ServiceChange] | None, restored: Sequence[Servi
     earlier, later = _lost(patched), _lost(restored)
     if not earlier:
         return False
-    if all(any(_is_same_loss(one, other) for other in later) for one in earlier):
+    if all(any(_is_same_failure(one, other) for other in later) for one in earlier):
         return True
     left = [change for change in later if change.is_lost_now]
     return bool(left) and all(_was_lost(change, earlier) for change in left) and has_regained(earlier, later)
@@ -67,10 +67,10 @@ def _was_lost(later: ServiceChange, earlier: Sequence[ServiceChange]) -> bool:
     # The ports and sockets of a service that is down have no changes of their own.
     if later.kind in ("port", "socket") and any(one.kind == "service" and one.how in _DOWN for one in earlier):
         return True
-    return any(_is_same_loss(one, later) for one in earlier)
+    return any(_is_same_failure(one, later) for one in earlier)
 
 
-def _is_same_loss(earlier: ServiceChange, later: ServiceChange) -> bool:
+def _is_same_failure(earlier: ServiceChange, later: ServiceChange) -> bool:
     if (earlier.kind, earlier.name) != (later.kind, later.name):
         return False
     # A rollback starts the guest anew, so a service that could not start again is down by now.
@@ -79,7 +79,7 @@ def _is_same_loss(earlier: ServiceChange, later: ServiceChange) -> bool:
     return later.how == earlier.how
 
 
-def after_lasting_loss(snapshot: str, *, has_helped: bool) -> str:
+def after_lasting_failure(snapshot: str, *, has_helped: bool) -> str:
     """Return the sentence about a guest whose loss stays."""
     if has_helped:
         return f"Rolled back to {snapshot}, which has ended one failure; another loss stays."

@@ -120,7 +120,7 @@ def beside_table(record: ResultRecord, changes: Sequence[PackageChange]) -> Resu
 
 def headline(patch: Patch, verdict: TargetVerdict) -> str:
     """Return the worst thing that happened, in a few words that follow the name of the target."""
-    if verdict.has_lasting_loss:
+    if verdict.has_lasting_failure:
         return "rolled back, but a service still fails"
     if verdict.reason(Outcome.ROLLBACK_FAILED):
         return f"the {patch.task} failed, and the rollback did not restore the guest"

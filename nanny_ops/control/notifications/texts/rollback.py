@@ -23,7 +23,7 @@ from nanny_ops.protocol.text import local_times, phrases
 from nanny_ops.protocol.text.plural import counted, with_rest
 
 _UNDONE_ELSEWHERE = "a rollback, a restore or a downgrade outside nanny-ops removed updates that a patch had installed"
-_UNKNOWN_LOSS = "unknown: a rollback or a restore discards all changes made since its snapshot or backup"
+_UNKNOWN_DATA_LOSS = "unknown: a rollback or a restore discards all changes made since its snapshot or backup"
 
 
 def of_task(tx: Tx, order: StoredOrder, general: ResultRecord) -> ResultRecord:
@@ -47,7 +47,7 @@ def of_undone_updates(tx: Tx, team_id: str, record: Record) -> Text:
         result = _rolled_back(tx, order)
     else:
         result = result_record.of(
-            "rolled back or downgraded by hand", status=_UNDONE_ELSEWHERE, data_loss=_UNKNOWN_LOSS
+            "rolled back or downgraded by hand", status=_UNDONE_ELSEWHERE, data_loss=_UNKNOWN_DATA_LOSS
         )
     if detail["held"]:
         result = result_record.merged(result.replacing(f"{result.headline}; {updates} held"), _holds(record, detail))

@@ -77,7 +77,7 @@ def of_patch_by_hand(tx: Tx, team_id: str, record: Record) -> Text:
     others = [(one.name, bool(other.values("data_loss"))) for one, other in results if one.name not in alike]
     title = f"{join_names(alike)}: {result.headline}"
     for words, was_rolled_back in (("rolled back", True), ("also failed", False)):
-        if names := [name for name, has_loss in others if has_loss == was_rolled_back]:
+        if names := [name for name, has_data_loss in others if has_data_loss == was_rolled_back]:
             title += f"; {words}: {join_names(names)}"
     return Text(title, [], path, [Part(other, f"{one.name}: {other.headline}") for one, other in results])
 

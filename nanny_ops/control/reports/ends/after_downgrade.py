@@ -55,7 +55,7 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
         held=held,
         missing={one.name for one in all_downgraded},
         fixes=fixes,
-        has_loss=today.may_be_broken,
+        has_lasting_failure=today.may_be_broken,
         needs_attention=needs_attention,
         codes=frozenset({_CODE}),
     )

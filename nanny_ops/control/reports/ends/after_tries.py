@@ -40,7 +40,7 @@ class End:
     missing: set[str]
     fixes: list[str]
     #: Whether it has lost a function that no rollback has brought back, and still lacks that.
-    has_loss: bool
+    has_lasting_failure: bool
     #: Whether there is something to do, a failure outlasted its rollback, or updates were postponed.
     needs_attention: bool
     #: The reasons of its verdict that the item explains.
@@ -64,17 +64,17 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
         record.replacing(f"{today.words}; {headline}" if today.may_be_broken else headline),
     )
     is_unfinished = tries.record.stop != "done" and not condition.needs_repair_check(tries.history)
-    needs_attention = bool(item.advice) or tries.has_loss or today.may_be_broken or is_unfinished
+    needs_attention = bool(item.advice) or tries.has_lasting_failure or today.may_be_broken or is_unfinished
     item = replace(item, tone="bad" if today.may_be_broken else "warn" if needs_attention else "ok")
     result = Result.PATCHED.value if tries.record.kept else target.result
-    has_loss = tries.has_loss and today.may_be_broken
+    has_lasting_failure = tries.has_lasting_failure and today.may_be_broken
     return End(
         item=item,
         result=result,
         held=tries.held,
         missing=missing,
         fixes=fixes,
-        has_loss=has_loss,
+        has_lasting_failure=has_lasting_failure,
         needs_attention=needs_attention,
     )
 

@@ -192,7 +192,8 @@ def of_targets(
                 is_patched_since=_is_patched_since(tx, target),
                 suspects="" if held.items() else _suspects(tx, subject.team_id, row),
                 has_halted=target.name in causes and bool(end or troubles),
-                needs_repair=(key in held.damaged and verdict.level != "unknown") or bool(end and end.has_loss),
+                needs_repair=(key in held.damaged and verdict.level != "unknown")
+                or bool(end and end.has_lasting_failure),
                 was_rolled_back=_was_rolled_back(judged),
             )
         )

@@ -24,7 +24,7 @@ def record(run: Run, target: Target, order: StoredOrder, checks: Sequence[Stored
     results = sorted((_result(run, check) for check in checks), key=lambda one: one.name)
     broken = [one for one in results if one.result == "broken"]
     if broken and _answers_for_clients(run, target, order):
-        _add_losses(run, target, order, broken)
+        _add_failures(run, target, order, broken)
     else:
         results = [replace(one, result="unwell") if one in broken else one for one in results]
     if {one.result for one in results} - {"healthy"} == {"restarted"}:
@@ -58,7 +58,7 @@ def _answers_for_clients(run: Run, target: Target, order: StoredOrder) -> bool:
     return not (report.rolled_back or is_broken_anyway)
 
 
-def _add_losses(run: Run, target: Target, order: StoredOrder, broken: Sequence[ClientResult]) -> None:
+def _add_failures(run: Run, target: Target, order: StoredOrder, broken: Sequence[ClientResult]) -> None:
     report = verification.report_of(run, order.id)
     texts = {one.name: f"its client {one.name} fails even after a restart: {one.reason[:500]}" for one in broken}
     losses = [ServiceChange(kind=CLIENT, name=name, how="failed", lost=True, text=text) for name, text in texts.items()]

@@ -35,7 +35,7 @@ def after_round(run: Run, target: Target) -> Target:
     result = _result(run, target, verdict)
     breakage = verdict.breakage
     if result == "loss_stays":
-        breakage = _record_lasting_loss(run, target, breakage)
+        breakage = _record_lasting_failure(run, target, breakage)
     done = _as_try(run, target, patch, result)
     if not record.tries and result in {"passed", "inconclusive"} and not done.is_incomplete:
         return target
@@ -81,7 +81,7 @@ def after_end(run: Run, target: Target) -> None:
         run.tested = None
 
 
-def _record_lasting_loss(run: Run, target: Target, breakage: Breakage | None) -> Breakage | None:
+def _record_lasting_failure(run: Run, target: Target, breakage: Breakage | None) -> Breakage | None:
     """Record the part of a round's breakage that has outlasted its rollback, and return that part."""
     orders = target.orders
     broken = verification.report_of(run, orders.failed_check or orders.patch)
@@ -90,7 +90,7 @@ def _record_lasting_loss(run: Run, target: Target, breakage: Breakage | None) ->
         failure_history.acquit(run.tx, target.place, orders.patch, breakage.what if breakage else "")
         return breakage
     symptom = judge.what_is_unwell(restored)[: judge.MAX_DETAIL]
-    failure_history.set_loss_apart(run.tx, target.place, orders.patch, symptom)
+    failure_history.set_failure_apart(run.tx, target.place, orders.patch, symptom)
     return Breakage(what=symptom)
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.comparison import Loss
+from nanny_ops.diagnosis.comparison import Failure
 from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.sample import Sample
@@ -56,7 +56,7 @@ class SampleContext:
         """Return whether a service was restarted again and again before the patch."""
         return old.restarts >= 2 and self.before.time - old.started < RECENT
 
-    def change_of(self, lost: Loss) -> Change | None:
+    def change_of(self, lost: Failure) -> Change | None:
         """Return the loss of an item of the profile in words; None if the profile excuses it."""
         item = self.before.served.find(lost.seen.kind, lost.seen.name)
         return profile.describe_loss(item, self.before.served.items, self.now.served, self.new) if item else None

@@ -36,7 +36,7 @@ def test_the_way_back_is_offered_until_it_is_taken(sim: TroubledFleet, console: 
     for text in (said("status"), *(console.get(page).text for page in pages)):
         assert "roll back with" not in text
         assert "rolled back after the patch; no health check has run since" in text
-    sim.database.write_now(lambda tx: failure_history.accept_loss(tx, SHOP, sim.now))
+    sim.database.write_now(lambda tx: failure_history.accept_failure(tx, SHOP, sim.now))
     assert target_details.MENDED in console.get(pages[1]).text
 
 

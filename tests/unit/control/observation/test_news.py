@@ -117,7 +117,7 @@ def test_a_regression_that_its_node_has_forgotten_lapses_after_a_week(sim: Obser
 def test_an_accepted_regression_stays_accepted_and_another_one_is_told(sim: ObservedFleet) -> None:
     found = sim.symptom("shop", "tool", since="not a time")
     sim.sees("shop", found)
-    sim.database.write_now(lambda tx: failure_history.accept_loss(tx, SHOP, sim.now))
+    sim.database.write_now(lambda tx: failure_history.accept_failure(tx, SHOP, sim.now))
     sim.sees("shop", found)
     assert sim.shop.story is None
     sim.sees("shop", found, sim.symptom("shop", "libssl", key="port 443"))

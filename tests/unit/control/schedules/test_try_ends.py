@@ -132,7 +132,7 @@ def test_a_loss_that_stays_is_listed_until_it_ends(database: Database, now: date
     assert today.condition.state == "needs_repair"
     assert (FAILED.text in today.story.symptom, fleet.pending()) == (True, {})
     if is_accepted:
-        database.write_now(lambda tx: failure_history.accept_loss(tx, TargetId("c", "lxc:100"), fleet.now))
+        database.write_now(lambda tx: failure_history.accept_failure(tx, TargetId("c", "lxc:100"), fleet.now))
     else:
         fleet.is_back = True
         fleet.order("shop")

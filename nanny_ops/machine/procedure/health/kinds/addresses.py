@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.finding import (
     SILENT,
@@ -44,7 +44,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
     yield Observation("resolver", _RESOLVER, "is reached", not are_silent)
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     before, now, item = scene.before.network, scene.now.network, subject(lost)
     if not now.is_read:
         return unknown(item, "can no longer be read", WRONG) if lost.seen.ability == "is read" else None

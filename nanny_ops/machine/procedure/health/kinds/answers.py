@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.answer import Worsening
 from nanny_ops.machine.procedure.health.finding import (
@@ -29,7 +29,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
         yield Observation("service", name, "accepts publishers", state == "accepted")
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     name = lost.seen.name
     if lost.seen.kind == "service":
         predicate = "blocks all publishers, with an alarm on memory or disk space"

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, without_error
@@ -43,7 +43,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
             yield Observation("service", name, "ends well", container.active != "failed")
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     item = subject(lost)
     old, present = scene.before.containers[item.name], scene.now.containers.get(item.name)
     if _unsettled(scene, old) or lost.seen.ability == "healthy":  # a check that has only begun anew has not failed

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, Finding, Weight, loss
@@ -23,7 +23,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
             yield Observation(unit.kind, name, "steady", unit.is_up)
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     item = subject(lost)
     old, unit = scene.before.units[item.name], scene.now.find(item.name)
     if unit is None or not old.file_state or scene.before.served.find(item.kind, item.name):

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from nanny_ops.diagnosis.comparison import Loss, Observation, compare, usual
+from nanny_ops.diagnosis.comparison import Failure, Observation, compare, usual
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.finding import Finding
 from nanny_ops.machine.procedure.health.sample import Sample
@@ -18,7 +18,7 @@ class Kind:
     #: Yields what the subjects can and cannot do in one look.
     observe: Callable[[Sample], Iterable[Observation]] = lambda _look: ()
     #: Gives a loss its words, weight and patience; None if the circumstances explain it.
-    weigh: Callable[[SampleContext, Loss], Finding | None] = lambda _scene, _lost: None
+    weigh: Callable[[SampleContext, Failure], Finding | None] = lambda _scene, _lost: None
     #: These yield findings that are no lost ability of one look, such as a start in progress or a crash loop.
     remarks: tuple[Callable[[SampleContext], Iterable[Finding]], ...] = ()
     excuses: tuple[Excuse, ...] = ()
@@ -34,7 +34,7 @@ class Kind:
             yield from remark(scene)
 
 
-def subject(lost: Loss) -> Item:
+def subject(lost: Failure) -> Item:
     """Return the subject of a loss as the item of a finding."""
     return Item(lost.seen.kind, lost.seen.name, "", unit=lost.seen.owner)
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.machine.procedure.health import permanent_errors, suppressions
 from nanny_ops.machine.procedure.health.activity import requests
 from nanny_ops.machine.procedure.health.finding import (
@@ -31,7 +31,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
         yield Observation("log", path, "logs no errors", works=False)
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     if lost.seen.kind == "log":
         return _of_file(scene, lost.seen.name)
     return _of_journal(scene, lost.seen.name)

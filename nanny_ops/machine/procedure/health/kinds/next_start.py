@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding, loss
@@ -27,7 +27,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
         yield Observation("service", name, f"starts: {test}", not problem, quote=problem)
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     item = subject(lost)
     if lost.seen.ability in ("loaded", "enabled"):
         unit = scene.now.find(item.name)

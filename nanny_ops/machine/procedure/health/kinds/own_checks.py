@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.finding import WRONG, Finding, Weight, loss, note, unknown
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, emptied, subject
@@ -19,7 +19,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
             yield Observation("check", name, "ok", code == OK, value=_STATES[code], quote=said)
 
 
-def _weigh(_scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(_scene: SampleContext, lost: Failure) -> Finding | None:
     if lost.is_absent:
         return None
     weight: Weight = "firm" if lost.seen.ability == "not critical" else "weak"

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health import drawn_ports, suppressions
 from nanny_ops.machine.procedure.health.finding import (
@@ -39,7 +39,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
             yield from profile.observe(item)
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     change = scene.change_of(lost)
     if change is None or _is_named_after_process(change.item, scene.before):
         return None

@@ -4,7 +4,7 @@ import signal
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.container import CONTAINER
@@ -41,7 +41,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
             yield Observation("service", item.name, "steady", unit.restarts < 2 or look.time - unit.started >= RECENT)
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     # Whether a service is steady again proves a repair. The watch counts the restarts itself.
     if lost.seen.ability != "runs" or (change := scene.change_of(lost)) is None:
         return None

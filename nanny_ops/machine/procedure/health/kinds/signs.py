@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health import suppressions
 from nanny_ops.machine.procedure.health.asking import questions
@@ -27,7 +27,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
         yield Observation("port", name, "has clients", traffic.clients > 0)
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     item = scene.before.served.find(lost.seen.kind, lost.seen.name)
     if item is None or lost.is_absent or not scene.before.has("signs"):
         return None

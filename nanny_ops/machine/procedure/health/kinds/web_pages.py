@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.comparison import Loss, Observation
+from nanny_ops.diagnosis.comparison import Failure, Observation
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import SILENT, WRONG, Finding, Weight, loss, unknown
@@ -31,7 +31,7 @@ def _observe(look: Sample) -> Iterator[Observation]:
         yield from (Observation("page", url, ability, works, value=state) for ability, works in can.items())
 
 
-def _weigh(scene: SampleContext, lost: Loss) -> Finding | None:
+def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     before, now, state = scene.before, scene.now, lost.seen.value
     page = next((page for page in pages.choose(before) if page.url == lost.seen.name), None)
     if page is None or lost.seen.ability == "ok":  # that one only sums up the others
