@@ -20,7 +20,9 @@ def patterns(module: Module) -> Iterator[str]:
     """Yield what is given as ``pattern=``: pydantic searches for it, it does not compare the whole text."""
     for node in ast.walk(module.tree) if "pattern=" in module.text else ():
         if isinstance(node, ast.keyword) and node.arg == "pattern":
-            yield ast.literal_eval(node.value)
+            # An f-string puts its anchors around a pattern, for which one letter stands here.
+            parts = node.value.values if isinstance(node.value, ast.JoinedStr) else [node.value]
+            yield "".join("x" if isinstance(part, ast.FormattedValue) else ast.literal_eval(part) for part in parts)
 
 
 def loosely_used(module: Module) -> Iterator[tuple[str, str]]:
@@ -41,7 +43,7 @@ def covers_all(pattern: str) -> bool:
     bare = re.sub(r"\\.|\[\^?\]?[^\]]*\]", "", pattern)
     while bare != (bare := re.sub(r"\([^()]*\)", "", bare)):
         continue
-    return pattern.startswith("^") and pattern.endswith("$") and "|" not in bare
+    return pattern.startswith(("^", r"\A")) and pattern.endswith(("$", r"\Z")) and "|" not in bare
 
 
 def test_covers_all_accepts_only_fully_anchored_patterns() -> None:

@@ -2,7 +2,14 @@
 
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.migrations import calendar_urls, earlier_changes, held_version_rows, old_verdicts, open_searches
+from nanny_ops.control.migrations import (
+    calendar_urls,
+    earlier_changes,
+    held_version_rows,
+    old_verdicts,
+    open_searches,
+    skipped_counts,
+)
 
 #: Each step with the first revision that does not need it, in the order in which they run.
 STEPS = (
@@ -12,6 +19,7 @@ STEPS = (
     ("0067", calendar_urls.encrypt),
     ("0067", open_searches.abort),
     ("0074", earlier_changes.fill),
+    ("0074", skipped_counts.without_holds),
 )
 
 

@@ -149,7 +149,7 @@ class Tally:
 
 
 @dataclass(frozen=True)
-class Loss:
+class Failure:
     """A usual ability that has failed recently, or a usual state that is no longer observed."""
 
     #: The last failure; for a state that is no longer observed, its last success.
@@ -177,7 +177,7 @@ def usual(history: Iterable[Observation]) -> dict[Key, Tally]:
     return tallies
 
 
-def compare(habits: Mapping[Key, Tally], recent: Iterable[Observation]) -> list[Loss]:
+def compare(habits: Mapping[Key, Tally], recent: Iterable[Observation]) -> list[Failure]:
     """Return the losses against what :func:`usual` has returned.
 
     A later success erases no failure; :attr:`Loss.has_ended` tells of it.
@@ -189,7 +189,7 @@ def compare(habits: Mapping[Key, Tally], recent: Iterable[Observation]) -> list[
         before, now = habits.get(key, Tally()), tallies.get(key, Tally())
         seen = now.last_failure or before.last_success
         if seen is not None and _was_usual(rule, before) and _has_failed(rule, before, now):
-            losses.append(Loss(seen, before, now))
+            losses.append(Failure(seen, before, now))
     return losses
 
 
