@@ -9,7 +9,7 @@ from annotated_types import Ge, Le, MaxLen
 from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpdate, OutsideData, Project, Service
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
 from nanny_ops.protocol.downgrade import LEFT, MAX_UPDATES, RecentUpdate, ReplacedPackage
-from nanny_ops.protocol.installed import InstalledReport
+from nanny_ops.protocol.installed import InstalledReport, KernelChangelog
 from nanny_ops.protocol.kept_state import KeptState, KeptStates
 from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
 from nanny_ops.protocol.pins import MAX_PINS
@@ -593,6 +593,9 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
     if report["watch"] is not None:
         lost = [ServiceChange(**_known(ServiceChange, item)) for item in values["watch"].get("lost", ())]
         report["watch"] = replace(report["watch"], lost=lost)
+    if report["installed"] is not None:
+        kernels = [KernelChangelog(**_known(KernelChangelog, item)) for item in values["installed"].get("kernels", ())]
+        report["installed"] = replace(report["installed"], kernels=kernels)
     if (applications := report.get("applications")) is not None:
         report["applications"] = restored_applications(applications)
     if (updaters := report.get("updaters")) is not None:

@@ -79,7 +79,7 @@ def test_a_repair_claims_only_what_was_compared(remedies: dict[str, Any], claim:
     [
         ({"reason": "not_running"}, "the guest was not running"),
         ({"reason": "no_downgrade"}, "none of the updates could be downgraded"),
-        ({"reason": "ineffective", "tried": DOWNGRADES}, "the failure persisted after a downgrade"),
+        ({"reason": "ineffective", "tried": DOWNGRADES}, "the failure persisted after all updates"),
         ({"reason": "migrated", "migration": "The update replaced /var/lib/shop/db."}, "replaced /var/lib/shop/db"),
     ],
 )

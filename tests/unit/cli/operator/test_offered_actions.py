@@ -27,6 +27,7 @@ ARGUMENTS = {
     Action.CHANGE_WINDOW: ["night --calendar URL", "night --blackout-calendar URL"],
     Action.DOWNGRADE: ["101", "101 shop lib --allow-vendor --ignore-exclusion"],
     Action.LIST: ["chat", "finding --state open", "signing-key", "supply", "task"],
+    Action.PATCH_NODES: ["pve1", "pve1 pve2"],
     Action.PATCH_WITH_OPTIONS: [
         "101 --dist-upgrade --only a,b --include-held a,b --ignore-exclusion --repair",
         "101 --images --exclude 'lib*' --protect none",
