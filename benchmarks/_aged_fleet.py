@@ -45,8 +45,8 @@ NODES, GUESTS, HOLDS, CVES, PACKAGES = 3, 30, 50, 500, 600
 UPDATES, EARLY_UPDATES = 20, 4
 WEEKS = 52
 HOUR, DAY, WEEK = timedelta(hours=1), timedelta(days=1), timedelta(weeks=1)
-#: Days that the control plane keeps events.
-EVENT_DAYS = 30
+#: Days that the control plane keeps events, and the output of tasks.
+EVENT_DAYS, OUTPUT_DAYS = 30, 90
 NAMES = [f"{'lib' if number % 3 == 0 else ''}package{number}" for number in range(PACKAGES)]
 #: The tables of the history, each with the column that names its task.
 OF_TASKS = {
@@ -194,6 +194,8 @@ def _copy(connection: sqlite3.Connection, source: str, table: Table, days: int) 
         for column in table.c
         if column is not table.autoincrement_column
     }
+    if table is operations and days >= OUTPUT_DAYS:  # or the server would catch up on that while it is measured
+        values["outputs_dropped_at"] = values["finished_at"]
     names = ", ".join(f'"{name}"' for name in values)
     connection.execute(f"INSERT INTO {table.name} ({names}) SELECT {', '.join(values.values())} FROM {source}")
 

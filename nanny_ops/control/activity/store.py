@@ -11,11 +11,12 @@ from sqlalchemy import ColumnElement, and_, case, func, or_, select
 
 from nanny_ops.control.db.columns import as_number, unindexed
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.core import IS_LISTED, operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.guests.store import guest_orders
-from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.snapshots.prune import PUT_OFF
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
@@ -47,14 +48,20 @@ class Filter:
 
     def where(self) -> ColumnElement[bool]:
         """Return the condition."""
-        found = operations.c.team_id.in_(self.teams) & operations.c.kind.in_(self.kinds)
-        found &= operations.c.created_by != UNLISTED
+        own = operations.c.team_id.in_(self.teams) & IS_LISTED
+        found: ColumnElement[bool] = operations.c.kind.in_(self.kinds)
         if self.state:
             found &= operations.c.status.in_(STATUSES[self.state])
         if self.target:
             found &= (operations.c.target == self.target) & operations.c.agent_id.in_(self.agents)
         if self.guest_id:
-            found &= guest_orders.of_guest(self.guest_id)
+            found = guest_orders.of_guest(self.guest_id) & unindexed(own & found)
+        elif self.state == "open":
+            found = _among_open(own & found)
+        elif self.target or "patch" not in self.kinds:
+            found &= own
+        else:  # nearly all tasks are patches that have ended, so the indexes of kind and status spare no row
+            found = own & unindexed(found)
         if self.before:
             found &= operations.c.created_at < self.before
         if self.not_by:
@@ -67,8 +74,11 @@ def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[Stor
     # An expression has no index: a few orders are found faster by agent or status than by a scan in order of time.
     are_few = wanted.target or wanted.guest_id or wanted.state == "open"
     created = as_number(operations.c.created_at) + 0 if are_few else operations.c.created_at
-    newest = select(operations).where(wanted.where()).order_by(created.desc(), operations.c.id)
-    found = [StoredOrder(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]
+    # An index alone has the IDs, so that only the rows of the page are read.
+    newest = select(operations.c.id).where(wanted.where()).order_by(created.desc(), operations.c.id)
+    ids = tx.connection.scalars(newest.limit(limit).offset(offset)).all()
+    rows = order_store.get_many(tx, ids)
+    found = [rows[key] for key in ids if key in rows]
     return found, total_of(tx, operations, wanted.where(), len(found), limit, offset)
 
 

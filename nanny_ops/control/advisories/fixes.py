@@ -28,8 +28,12 @@ class Fix(NamedTuple):
 def of_target(tx: Tx, place: TargetId) -> list[Fix] | None:
     """Return the fixes that a target lacks, also held and accepted ones; None without advisories for it.
 
-    ``place`` is its scope and its key, as in ``PatchStatus``.
+    ``place`` is its scope and its key, as in ``PatchStatus``. A plan asks several times for each target.
     """
+    return tx.found(("fixes", *place), lambda: _of_target(tx, place)) if tx.only_reads else _of_target(tx, place)
+
+
+def _of_target(tx: Tx, place: TargetId) -> list[Fix] | None:
     knowledge = matching.knowledge_of(tx)
     installed = target.installed_on(tx, place) if knowledge.releases else None
     if installed is None or (match := knowledge.match(tx, installed)) is None:

@@ -16,6 +16,8 @@ DEFAULT_GUEST_REBOOT, DEFAULT_HOST_REBOOT = 180, 600
 #: The estimate is the longest of the last few runs with a margin, and at least some seconds.
 SAMPLE_SIZE, MARGIN, MIN_SECONDS = 5, 1.25, 30
 HISTORY = timedelta(days=180)
+#: The daily scans are dry runs, so a few days have enough of them.
+DRY_RUN_HISTORY = timedelta(days=8)
 
 
 @dataclass(frozen=True)
@@ -39,7 +41,8 @@ class Estimates:
 def load(tx: Tx, team_id: str, mode: str, now: datetime, agent_id: str = "") -> Estimates:
     """Read the history of a team's patches in a mode, and of its reboots; optionally of one agent only."""
     since = now - HISTORY
-    patches = estimate_store.longest(tx, team_id, "patch", mode, since, SAMPLE_SIZE, agent_id)
+    first = now - DRY_RUN_HISTORY if mode == "dry-run" else since
+    patches = estimate_store.longest(tx, team_id, "patch", mode, first, SAMPLE_SIZE, agent_id)
     return Estimates(mode, patches, estimate_store.longest(tx, team_id, "reboot", "", since, SAMPLE_SIZE, agent_id))
 
 

@@ -25,7 +25,6 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import Hold, HoldScope
-from nanny_ops.protocol.text.clock import stamp_optional
 
 #: Widest first; if several holds name a package, the narrowest gives the reason.
 SCOPES: tuple[HoldScope, ...] = ("fleet", "group", "host", "guest")
@@ -47,16 +46,13 @@ def applying(rows: Collection[HeldPackage], objects: Mapping[str, set[str]]) -> 
     return [row for row in rows if row.object in objects.get(row.scope, ())]
 
 
+def _by_package(rows: Collection[HeldPackage]) -> dict[str, HeldPackage]:
+    return {row.package: row for scope in SCOPES for row in rows if row.scope == scope}
+
+
 def narrowest(rows: Collection[HeldPackage]) -> list[Hold]:
     """Return one exclusion per package, with the reason of the narrowest hold."""
-    found: dict[str, Hold] = {}
-    for scope in SCOPES:
-        for row in rows:
-            if row.scope == scope:
-                found[row.package] = Hold(
-                    name=row.package, reason=row.reason, expires_at=stamp_optional(row.expires_at) or "", scope=scope
-                )
-    return list(found.values())
+    return [row.exclusion for row in _by_package(rows).values()]
 
 
 def _of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, target: str) -> list[Hold]:
@@ -77,7 +73,7 @@ def held_patterns_by_target(
     for agent_id, target in targets:
         if agent := known.get(agent_id):
             guest = guests.get((_scope(agent), vmids.get(target)))
-            found[agent_id, target] = [one.name for one in _of(rows, agent, guest, target)]
+            found[agent_id, target] = list(_by_package(applying(rows, objects_of(agent, guest, target))))
     return found
 
 

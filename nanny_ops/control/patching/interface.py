@@ -15,7 +15,12 @@ from nanny_ops.control.patching.preview import (
     MAX_PREVIEW_PACKAGES,
     RPM_MANAGERS,
 )
-from nanny_ops.control.patching.store.caveat_store import LOST_SERVICE_COLUMN, UNPROTECTED_COLUMN
+from nanny_ops.control.patching.store.caveat_store import (
+    LOST_SERVICE_COLUMN,
+    UNPROTECTED_COLUMN,
+    CaveatCounts,
+    count_caveats,
+)
 
 __all__ = [
     "FULL_UPGRADE_MANAGERS",
@@ -26,8 +31,10 @@ __all__ = [
     "RPM_MANAGERS",
     "UNPROTECTED_COLUMN",
     "UNPROTECTED_LABEL",
+    "CaveatCounts",
     "caveat_sentence",
     "caveats_of",
+    "count_caveats",
     "patch_record_of",
     "patches_with_lost_service",
     "unprotected_patches",

@@ -260,7 +260,7 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int) -> tuple[list[
     name = func.coalesce(func.nullif(rollouts.c.name, ""), operations.c.kind)
     is_maintenance = (operations.c.kind == "maintenance") & (_MODE_OF_POLICY == "apply") & (_SCHEDULE == "")
     once = select(operations.c.id, operations.c.team_id, name, operations.c.created_at).outerjoin(rollouts)
-    once = once.where(operations.c.agent_id.is_(None), operations.c.team_id.in_(teams))
+    once = once.where(operations.c.kind.in_(("rollout", "maintenance")), operations.c.team_id.in_(teams))
     is_rollout = (rollouts.c.schedule_id == "") & ((_MODE_OF_POLICY == "apply") | ~rollout_store.IS_BY_HAND)
     both = union_all(runs, once.where(is_rollout | is_maintenance)).subquery()
     rows = tx.connection.execute(select(both).order_by(both.c.start_at.desc(), both.c.id).limit(limit).offset(offset))

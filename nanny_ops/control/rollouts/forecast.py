@@ -1,8 +1,10 @@
 """What a rollout is expected to do to each target."""
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import Literal
 
 from nanny_ops.control.applications.status import Guest
@@ -27,7 +29,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.snapshots import backup_storage
 from nanny_ops.control.snapshots.interface import describe_served_storages
 from nanny_ops.control.update_status import cve
-from nanny_ops.control.update_status.package_pattern import bare_name, first_match
+from nanny_ops.control.update_status.package_pattern import bare_name, first_match, matches_of
 from nanny_ops.control.update_status.store import offered_store
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.package_name import namesakes
@@ -71,6 +73,7 @@ class Planner:
         self._suspects = self._skips.suspects
         self._first_seen: dict[str, dict[str, datetime]] = {}
         self._wanted: dict[str, bool] = {}
+        self._excluding: dict[str, set[str]] = {}
         self._scope = ""
         self._pending: dict[str, list[PlannedPackage]] = {}
         self._seen: dict[str, datetime] | None = None
@@ -251,10 +254,31 @@ class Planner:
             self._seen = rollout_plan_store.last_listed(self._tx, self._team_id, self._scope)
         return self._seen.get(target)
 
+    def _named(self, machine: Candidate) -> list[str]:
+        """Return the patterns of the policy's exclusions and of the holds on a target."""
+        holds = self._skips.of(machine.place, machine.guest or machine.agent).rows(self._now) if machine.agent else []
+        return [*self._terms.policy.exclude, *(row.package for row in holds)]
+
     def _excluded(self, machine: Candidate) -> list[str]:
-        holds = self._skips.of(machine.place, machine.guest or machine.agent).holds(self._now) if machine.agent else []
-        names = [*self._terms.policy.exclude, *(item.name for item in holds)]
+        names = self._named(machine)
         return [*names, *namesakes(names)]
+
+    @cached_property
+    def _origins(self) -> dict[str, set[str]]:
+        """Return each exclusion of any target, with the patterns from which it follows."""
+        found = defaultdict[str, set[str]](set)
+        for name in (*self._terms.policy.exclude, *(row.package for row in self._skips.rows(self._now))):
+            for pattern in (name, *namesakes([name])):
+                found[pattern].add(name)
+        return found
+
+    def _patterns_for(self, package: str) -> set[str]:
+        """Return the patterns that exclude a package on any target; most targets have the same packages."""
+        if package not in self._excluding:
+            self._excluding[package] = {
+                name for one in matches_of(package, self._origins) for name in self._origins[one]
+            }
+        return self._excluding[package]
 
     def _images(self, machine: Candidate, known: patch_status_store.PatchStatus) -> list[PlannedImage]:
         if known.images is None or machine.agent is None or image.obstacle(self._tx, machine.agent):
@@ -288,7 +312,7 @@ class Planner:
         return bool(closing) and closing.isdisjoint(offered)
 
     def _packages(self, machine: Candidate) -> list[PlannedPackage]:
-        policy, excluded = self._terms.policy, self._excluded(machine)
+        policy, excluded = self._terms.policy, set(self._named(machine))
         closing = cve.closing(self._tx, policy.cves, machine.place) or () if policy.cves else None
         # The unrated updates of a node are mostly those of Proxmox, which security_only installs too.
         found = [
@@ -297,7 +321,7 @@ class Planner:
             if self._is_wanted(package)
             and (closing is None or bare_name(package.name) in closing)
             and (package.security or not policy.security_only or (package.security is None and machine.guest is None))
-            and not first_match(package.name, excluded)
+            and self._patterns_for(package.name).isdisjoint(excluded)
         ]
         return self._old_enough(machine, found) if self._terms.min_age_hours and policy.mode == "apply" else found
 

@@ -159,7 +159,7 @@ class Run:
         if self.request.by_hand:
             more["by_hand"] = True
         if event in {"halted", "ended"}:
-            more["verdict_counts"] = rollout_store.verdict_counts(self.tx, self.order.id)
+            more["verdict_counts"] = rollout_store.verdict_counts(self.tx, [self.order.id])[self.order.id]
         parent.emit(self.tx, progress.team_id, self.order.id, f"rollout.{event}", more, self.now, name=progress.name)
 
     def end(self, state: RolloutState, status: Status, outcome: Outcome, reason: str) -> None:

@@ -1,6 +1,7 @@
 """Rollouts as the API shows them."""
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 
@@ -10,7 +11,13 @@ from nanny_ops.control.failures import condition
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
-from nanny_ops.control.patching.interface import caveats_of, patches_with_lost_service, unprotected_patches
+from nanny_ops.control.patching.interface import (
+    CaveatCounts,
+    caveats_of,
+    count_caveats,
+    patches_with_lost_service,
+    unprotected_patches,
+)
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import target_record
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -53,7 +60,7 @@ def page(tx: Tx, person: Person, limit: int, offset: int, **filters: str) -> tup
     """Return a page, newest first, and the total; filters are id, name, state, schedule_id and by_hand."""
     found, total = rollout_store.page(tx, person.teams, limit, offset, **filters)
     known = order_store.get_many(tx, [progress.operation_id for progress in found])
-    return [to_response(tx, known[item.operation_id], item) for item in found if item.operation_id in known], total
+    return _responses(tx, [(known[item.operation_id], item) for item in found if item.operation_id in known]), total
 
 
 def plan(tx: Tx, person: Person, rollout_id: str, now: datetime) -> RolloutPlan:
@@ -108,7 +115,28 @@ def targets(
 
 def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
     """Return a rollout with the progress of its rings."""
-    counts = rollout_store.counts(tx, order.id)
+    return _responses(tx, [(order, progress)])[0]
+
+
+def _responses(tx: Tx, found: Sequence[tuple[StoredOrder, Progress]]) -> list[Rollout]:
+    if not (ids := [order.id for order, _ in found]):
+        return []
+    counts, levels = rollout_store.counts_of_many(tx, ids), rollout_store.verdict_counts(tx, ids)
+    caveats = count_caveats(tx, ids)
+    return [
+        _response(tx, order, progress, counts[order.id], levels[order.id], caveats[order.id])
+        for order, progress in found
+    ]
+
+
+def _response(
+    tx: Tx,
+    order: StoredOrder,
+    progress: Progress,
+    counts: dict[int, Counter[str]],
+    levels: dict[str, int],
+    caveats: CaveatCounts,
+) -> Rollout:
     total = sum(counts.values(), Counter[str]())
     ended = progress.state in FINAL_STATES
     can_retry = {"failed", "missed"} & set(total if ended else counts[progress.ring]) and not (
@@ -147,10 +175,10 @@ def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
         created_at=stamp(order.created_at),
         started_at=stamp_optional(order.started_at),
         finished_at=stamp_optional(order.finished_at),
-        unprotected=len(_unprotected(tx, order)),
-        lost=len(patches_with_lost_service(tx, order.id)),
+        unprotected=0 if request_of(order).policy.protect == "none" else caveats.unprotected,
+        lost=caveats.lost,
         to_repair=to_repair(tx, order),
-        verdict_counts=rollout_store.verdict_counts(tx, order.id),
+        verdict_counts=levels,
     )
 
 

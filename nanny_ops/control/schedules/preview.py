@@ -17,6 +17,7 @@ from nanny_ops.protocol import schedule as wire
 from nanny_ops.protocol.logic import plan_words, schedule_words
 from nanny_ops.protocol.logic.remedy import NO_PROTECTION
 from nanny_ops.protocol.maintenance import MaintenanceOptions
+from nanny_ops.protocol.rollout import RolloutPlan
 from nanny_ops.protocol.text.plural import counted
 
 OPEN_NOW = "The window is open now, so the work begins at once."
@@ -29,6 +30,8 @@ class Preview(NamedTuple):
     full: list[str]
     brief: list[str]
     alarms: list[str]
+    #: None for a node maintenance, and if no plan can be made.
+    plan: RolloutPlan | None = None
 
 
 def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> Preview:
@@ -44,12 +47,12 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
     if shown.approvers:
         approvers = counted(shown.approvers, "user has", "users have")
         after.insert(0, f"Nothing begins until {approvers} approved the plan.")
-    full, brief, alarms = _work(tx, schedule, shown, now)
+    full, brief, alarms, plan = _work(tx, schedule, shown, now)
     full = [*before, *_when(shown, _further_runs(tx, schedule, now)), *between, *full, *after]
     brief = [*before, *_when(shown), *between, *brief, *after]
     for lines in (full, brief):
         lines.sort(key=lambda line: line != NO_PROTECTION)  # that warning goes first
-    return Preview(full, brief, [line for line in full if line in (OPEN_NOW, *between, *alarms)])
+    return Preview(full, brief, [line for line in full if line in (OPEN_NOW, *between, *alarms)], plan)
 
 
 def _when(shown: wire.Schedule, further: str = "") -> list[str]:
@@ -102,4 +105,4 @@ def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> Pr
         lines = [f"Nothing would be patched today: {error.problem}"]
         return Preview(lines, lines, lines)
     plan = replace(plan, skipped=[item for item in plan.skipped if item.why != "gone"])
-    return Preview(plan_words.describe(plan), plan_words.brief(plan), plan_words.alarms(plan))
+    return Preview(plan_words.describe(plan), plan_words.brief(plan), plan_words.alarms(plan), plan)

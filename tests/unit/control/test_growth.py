@@ -2,32 +2,52 @@
 
 import random
 from collections.abc import Callable
+from datetime import timedelta
 from fnmatch import fnmatchcase
+from functools import partial
+from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from sqlalchemy import Engine, event
 
+from nanny_ops.control.activity import order_history
+from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.documents.store import generation_store
+from nanny_ops.control.forecasts import estimate
 from nanny_ops.control.forecasts.store import estimate_store
 from nanny_ops.control.holds import hold_admin
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patch_records.store import release_upgrade_store
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.rollouts import forecast as rollout_forecast
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.control.update_status.package_pattern import bare_name, matches_of, matching
 from nanny_ops.protocol.hold import ExceptionRequest
+from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.report import ReportTarget
+from nanny_ops.protocol.rollout import Rollout
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.fakes.simulated_fleet import SimulatedFleet, request
 from tests.support.query_plan import plan_of
 from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.sqlite_store import NOW
 
 
 def count_queries(database: Database, read: Callable[[Tx], object]) -> int:
-    statements = []
+    return len(statements_of(database, read))
 
-    def note(*arguments: object) -> None:
+
+def statements_of(database: Database, read: Callable[[Tx], object]) -> list[str]:
+    statements: list[str] = []
+
+    def note(*arguments: Any) -> None:
         statements.append(arguments[2])
 
     event.listen(Engine, "before_cursor_execute", note)
@@ -35,7 +55,7 @@ def count_queries(database: Database, read: Callable[[Tx], object]) -> int:
         database.read_now(read)
     finally:
         event.remove(Engine, "before_cursor_execute", note)
-    return len(statements)
+    return statements
 
 
 @pytest.mark.parametrize(
@@ -60,6 +80,125 @@ def test_a_report_does_not_read_the_history_of_its_team(
 def test_the_estimate_of_a_patch_does_not_read_the_daily_scans(database: Database) -> None:
     plan = plan_of(database, lambda tx: estimate_store.longest(tx, TEAM, "patch", "apply", NOW, 5), "FROM operations")
     assert "ix_operations_applied " in plan
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda tx: report_store.page(tx, [TEAM], 5, 0),
+        lambda tx: rollout_store.page(tx, [TEAM], 5, 0, by_hand="omit"),
+        lambda tx: generation_store.kept(tx, [TEAM], PERSON.id, 5, 0),
+    ],
+    ids=["reports", "rollouts", "generated files"],
+)
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_list_of_other_tasks_does_not_read_the_patches(database: Database, read: Callable[[Tx], object]) -> None:
+    plan = plan_of(database, read, "LIMIT")
+    assert "(team_id=? AND kind=?)" in plan
+    assert "SCAN operations" not in plan
+
+
+@pytest.mark.parametrize("word", ["count(", "LIMIT"])
+@pytest.mark.parametrize("scans", [False, True])
+@pytest.mark.parametrize("state", ["", "failed", "completed"])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_an_index_alone_filters_and_counts_the_tasks(database: Database, state: str, scans: bool, word: str) -> None:
+    wanted = order_history.visible(PERSON, state=state, scans=scans)
+    plan = plan_of(database, lambda tx: activity_store.page(tx, wanted, 5, 5), word)
+    assert "COVERING INDEX ix_operations_listed " in plan
+
+
+@pytest.mark.parametrize("filters", [{"guest_id": "guest-100"}, {"state": "open"}], ids=str)
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_few_tasks_are_not_searched_among_those_of_the_team(database: Database, filters: dict[str, Any]) -> None:
+    wanted = order_history.visible(PERSON, **filters)
+    assert "team_id=?" not in plan_of(database, lambda tx: activity_store.page(tx, wanted, 5, 5), "count(")
+
+
+@pytest.mark.parametrize("mode", ["apply", "dry-run"])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_patches_are_counted_by_mode_without_reading_the_scans(database: Database, mode: str) -> None:
+    def read(tx: Tx) -> object:
+        return order_store.page(tx, "patch", [TEAM], 5, 0, mode=mode)
+
+    counts = [text for text in statements_of(database, read) if "count(" in text]
+    [by_mode] = [text for text in counts if "json_extract" in text.lower()]
+    assert "ix_operations_applied " in plan_of(database, read, by_mode)
+
+
+def test_the_totals_of_both_modes_are_those_of_their_lists(sim: SimulatedFleet) -> None:
+    for mode in ("apply", "dry-run", "dry-run"):
+        sim.start(policy={"mode": mode})
+        sim.run()
+    everything, _ = sim.database.read_now(lambda tx: order_store.page(tx, "patch", [TEAM], 500, 0))
+    for mode in ("apply", "dry-run"):
+        expected = [order for order in everything if order.spec.mode == mode]
+        listed = sim.database.read_now(
+            partial(order_store.page, kind="patch", teams=[TEAM], limit=2, offset=0, mode=mode)
+        )
+        assert listed == (expected[:2], len(expected))
+        assert len(expected) > 2
+
+
+def test_the_list_of_tasks_filters_and_pages_by_its_index(sim: SimulatedFleet) -> None:
+    sim.start()
+    sim.run()
+    waiting = sim.start()
+
+    def listed(limit: int = 500, offset: int = 0, **filters: Any) -> tuple[list[str], int]:
+        wanted = order_history.visible(PERSON, **filters)
+        found, total = sim.database.read_now(lambda tx: activity_store.page(tx, wanted, limit, offset))
+        return [order.id for order in found], total
+
+    everything, total = sim.database.read_now(lambda tx: order_store.page(tx, None, [TEAM], 500, 0))
+    ids = [order.id for order in everything]
+    assert listed(2, 1) == (ids[1:3], total)
+    assert listed(state="completed") == ([key for key in ids if key != waiting], total - 1)
+    assert (listed(state="open"), listed(state="failed")) == (([waiting], 1), ([], 0))
+
+
+def test_more_rollouts_take_no_more_queries_to_list(sim: SimulatedFleet) -> None:
+    def read(tx: Tx) -> list[Rollout]:
+        return rollout_view.page(tx, PERSON, 50, 0)[0]
+
+    counts = []
+    for name in ("", "db", ""):
+        for machine in sim.machines.values():
+            machine.protection = (
+                Protection(why_not="No space.") if machine.name == name else Protection(kind="snapshot")
+            )
+        sim.start(policy={"mode": "apply", "protect": "prefer-snapshot"})
+        sim.run()
+        counts.append(count_queries(sim.database, read))
+    assert len(set(counts)) == 1
+    listed = sim.database.read_now(read)
+    assert [one.unprotected for one in listed] == [0, 1, 0]
+    assert listed == [sim.get(one.id) for one in listed]
+
+
+def test_the_estimate_of_a_dry_run_reads_only_the_last_days(sim: SimulatedFleet) -> None:
+    for mode in ("apply", "dry-run"):
+        sim.start(policy={"mode": mode})
+        sim.run()
+
+    def is_known(mode: str, days: int) -> bool:
+        return bool(sim.database.read_now(lambda tx: estimate.load(tx, TEAM, mode, sim.now + timedelta(days))).patches)
+
+    assert (is_known("dry-run", 7), is_known("dry-run", 9), is_known("apply", 100)) == (True, False, True)
+
+
+def test_a_plan_compares_a_package_with_the_holds_once(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    fleet = PackagedFleet(database, NOW, {name: ["nginx", "libssl", "bash"] for name in ("web", "db", "mail")})
+    fleet.publish("nginx", "libssl", "bash")
+    fleet.check()
+    fleet.call(hold_admin.add, ExceptionRequest(package="lib*", reason="test"))
+    fleet.call(hold_admin.add, ExceptionRequest(package="nginx", reason="test", scope="guest", guest_id="guest-100"))
+    compare = Mock(wraps=matches_of)
+    monkeypatch.setattr(rollout_forecast, "matches_of", compare)
+    plan = database.read_now(lambda tx: rollout_kind.preview(tx, PERSON, request(), fleet.now))
+    planned = {one.name: [item.name for item in one.packages or ()] for ring in plan.rings for one in ring.targets}
+    assert planned == {"web": ["bash"], "db": ["bash", "nginx"], "mail": ["bash", "nginx"]}
+    assert compare.call_count == 3
 
 
 def test_the_list_of_reports_has_the_results_of_the_whole_reports(database: Database) -> None:

@@ -317,7 +317,15 @@ operations = Table(
     # With ``kind``, SQLite prefers them to the indexes of all orders.
     partial_index("ix_operations_applied", "team_id", "kind", "created_at", where=_APPLIED),
     partial_index("ix_operations_applied_vmid", "vmid", "kind", where=_APPLIED),
+    # The list of tasks filters and counts by these, since a request with many holds makes a row slow to read.
+    partial_index(
+        "ix_operations_listed",
+        *("team_id", "created_at", "kind", "status", "created_by", "id"),
+        where="created_by != 'regression-check'",
+    ),
 )
+#: The condition for a task that is not only a regression check. It is that of an index, so it has no parameters.
+IS_LISTED = operations.c.created_by != literal_column("'regression-check'")
 #: The condition for a patch that is not a dry run. It is that of two indexes, so it has no parameters.
 IS_APPLIED_PATCH = (operations.c.kind == literal_column("'patch'")) & (
     JsonText(operations.c.request, "mode") == literal_column("'apply'")

@@ -11,6 +11,7 @@ from typing import Any
 
 from sqlalchemy import bindparam, func, select
 
+from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import order_events
@@ -34,7 +35,8 @@ def kept(tx: Tx, teams: Collection[str], owner: str, limit: int, offset: int) ->
     """Return a page of a person's jobs whose files are kept, newest first, and their number."""
     chosen = _HAS_OUTPUTS & operations.c.team_id.in_(teams) & (operations.c.created_by == owner)
     chosen &= operations.c.status == Status.COMPLETED
-    query = select(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
+    # An expression has no index: the few jobs are found faster by their kind than among all tasks in order of time.
+    query = select(operations).where(chosen).order_by((as_number(operations.c.created_at) + 0).desc(), operations.c.id)
     found = [StoredOrder(**row._mapping) for row in tx.connection.execute(query.limit(limit).offset(offset))]
     return found, total_of(tx, operations, chosen, len(found), limit, offset)
 

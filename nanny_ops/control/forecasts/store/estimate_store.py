@@ -34,19 +34,21 @@ def _query(kind: str, mode: str, *, of_agent: bool) -> Select[Any]:
     target = case((operations.c.vmid.is_(None), "host:" + agents.c.id), else_=operations.c.target)
     chosen = (operations.c.team_id == bindparam("team")) & (operations.c.created_at >= bindparam("since"))
     # A run that had nothing to do does not predict the duration of others.
-    chosen &= (operations.c.outcome == Outcome.OK.value) & (operations.c.finished_at >= operations.c.started_at)
+    chosen &= operations.c.outcome == Outcome.OK.value
     if of_agent:
         chosen &= operations.c.agent_id == bindparam("agent")
     if (kind, mode) == ("patch", "apply"):  # these have an index without the daily scans
-        chosen &= IS_APPLIED_PATCH & ~IS_UPGRADE
+        chosen &= IS_APPLIED_PATCH
     elif mode:
-        chosen &= (operations.c.kind == kind) & (operations.c.request["mode"].as_string() == mode) & ~IS_UPGRADE
+        chosen &= (operations.c.kind == kind) & (operations.c.request["mode"].as_string() == mode)
     else:
         chosen &= operations.c.kind == kind
-    age = func.row_number().over(partition_by=(scope, target), order_by=operations.c.finished_at.desc())
+    # The request is large, and slows the reading of each column behind it; so those are read only for the last tasks.
+    age = func.row_number().over(partition_by=(scope, target), order_by=operations.c.created_at.desc())
+    columns = select(operations.c.id, scope.label("scope"), target.label("target"), age.label("age"))
+    past = columns.join_from(operations, agents).where(chosen).subquery()
     # A result may be delivered long after the end; the agent's own measure, in milliseconds, is then the shorter one.
     duration = (as_number(operations.c.finished_at) - as_number(operations.c.started_at)).label("took")
     own = operations.c.result["duration"].as_float().label("own")
-    columns = select(scope.label("scope"), target.label("target"), duration, own, age.label("age"))
-    past = columns.join_from(operations, agents).where(chosen).subquery()
-    return select(past).where(past.c.age <= bindparam("last"))
+    last = select(past.c.scope, past.c.target, duration, own).join_from(past, operations, operations.c.id == past.c.id)
+    return last.where(past.c.age <= bindparam("last"), operations.c.finished_at >= operations.c.started_at, ~IS_UPGRADE)

@@ -1,8 +1,10 @@
 """Packages that are held back."""
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime
+from functools import cached_property
+from typing import cast
 
 from sqlalchemy import BindParameter, ColumnElement, bindparam, func, insert, or_, select, text, update
 
@@ -11,6 +13,8 @@ from nanny_ops.control.db.tables.patch import package_exceptions as rows
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.db.transaction import has_prefix
 from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.protocol.patch_order import Hold, HoldScope
+from nanny_ops.protocol.text.clock import stamp_optional
 
 
 def _active(now: datetime | BindParameter[datetime]) -> ColumnElement[bool]:
@@ -42,6 +46,12 @@ class HeldPackage:
     #: Whether an admin of the team has added it.
     by_admin: bool = False
 
+    @cached_property
+    def exclusion(self) -> Hold:
+        """Return the hold as a task has it; the targets of a plan share it."""
+        expires_at = stamp_optional(self.expires_at) or ""
+        return Hold(name=self.package, reason=self.reason, expires_at=expires_at, scope=cast("HoldScope", self.scope))
+
 
 @dataclass(frozen=True)
 class TaggedGuest:
@@ -71,7 +81,7 @@ def tagged(tx: Tx, scopes: Collection[str], vmids: Collection[int]) -> dict[tupl
 
 def add(tx: Tx, row: HeldPackage) -> None:
     """Write a new hold."""
-    tx.connection.execute(insert(rows).values(**vars(row)))
+    tx.connection.execute(insert(rows).values(**asdict(row)))
 
 
 def get(tx: Tx, key: str, teams: Collection[str]) -> HeldPackage | None:

@@ -10,7 +10,7 @@ import msgspec
 from sqlalchemy import ColumnElement, Executable, Row, bindparam, case, func, insert, or_, select, update
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.core import IS_APPLIED_PATCH, operations
 from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.protocol.operation import MOVES, OPEN, AnyKind, Status
 
@@ -245,17 +245,27 @@ def page(
         chosen &= or_(*(operations.c.id.startswith(f"{prefix}{typed}", autoescape=True) for prefix in prefixes))
     if (vmid := filters.pop("vmid", None)) is not None:
         chosen &= guest_orders.of_vmid(vmid)
+    mode = filters.pop("mode", None)
     for name, value in filters.items():
-        column = operations.c.request["mode"].as_string() if name == "mode" else operations.c[name]
-        chosen &= column == value
-    listed = select(operations).where(chosen, operations.c.request_key.is_distinct_from(UNLISTED))
+        chosen &= operations.c[name] == value
+    wanted = chosen if mode is None else chosen & _has_mode(kind, mode)
+    listed = select(operations).where(wanted, operations.c.request_key.is_distinct_from(UNLISTED))
     newest = listed.order_by(operations.c.created_at.desc(), operations.c.id)
-    rows = tx.connection.execute(newest.limit(limit).offset(offset))
-    # Counted apart, since an index alone can count all orders, but does not tell the unlisted ones.
+    found = [StoredOrder(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]
+    if (kind, mode) == ("patch", "dry-run"):  # only the other patches have an index
+        return found, _count(tx, chosen) - _count(tx, chosen & IS_APPLIED_PATCH)
+    return found, _count(tx, wanted)
+
+
+def _has_mode(kind: str | None, mode: str) -> ColumnElement[bool]:
+    return IS_APPLIED_PATCH if (kind, mode) == ("patch", "apply") else operations.c.request["mode"].as_string() == mode
+
+
+def _count(tx: Tx, chosen: ColumnElement[bool]) -> int:
+    """Count the unlisted orders apart, since an index alone can count all orders, but does not tell those."""
     unlisted = select(func.count(case((chosen, 1)))).where(operations.c.request_key == UNLISTED).correlate(None)
     count = select(func.count() - unlisted.scalar_subquery()).select_from(operations).where(chosen)
-    total = tx.connection.execute(count).scalar_one()
-    return [StoredOrder(**row._mapping) for row in rows], total
+    return tx.connection.execute(count).scalar_one()
 
 
 def overdue(tx: Tx, now: datetime, limit: int) -> list[StoredOrder]:

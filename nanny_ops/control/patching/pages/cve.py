@@ -1,5 +1,7 @@
 """Fix a CVE: a rollout with the default safeguards, of the exposed targets and the packages that close it."""
 
+from collections.abc import Sequence
+from contextlib import suppress
 from typing import Annotated
 
 from fastapi import Form, Response
@@ -41,7 +43,7 @@ async def fix_cve(visit: AsVisit, cve_id: str, team_id: Text = "", key: Text = "
     cve = normalize(cve_id)
     try:
         plan = await _plan(visit, cve, team_id)
-        request = _request(cve, team_id, reboot=plan.request.reboot)
+        request = _request(cve, team_id, plan.request.reboot)
         rollout = await rollout_api.create_rollout(request, visit.person, visit.control, Response(), key)
     except ValidationFailed as error:
         raise Conflict(Advice.of_error(error, f"No task was started. {error.problem}")) from None
@@ -50,12 +52,15 @@ async def fix_cve(visit: AsVisit, cve_id: str, team_id: Text = "", key: Text = "
 
 async def _plan(visit: Visit, cve: str, team_id: str) -> RolloutPlan:
     """Plan the rollout; with a host it reboots nothing, since that would stop the host's guests."""
-    plan = await rollout_api.plan_rollout(_request(cve, team_id, reboot="if-required"), visit.person, visit.control)
-    if plan.has_host():
-        return await rollout_api.plan_rollout(_request(cve, team_id, reboot="never"), visit.person, visit.control)
-    return plan
+    reboot: RebootRule = "if-required"
+    with suppress(ValidationFailed):  # no host is left to patch
+        hosts = await rollout_api.plan_rollout(_request(cve, team_id, reboot, ["host"]), visit.person, visit.control)
+        reboot = "never" if hosts.has_host() else reboot
+    return await rollout_api.plan_rollout(_request(cve, team_id, reboot), visit.person, visit.control)
 
 
-def _request(cve: str, team_id: str, *, reboot: RebootRule) -> rollout_api.RolloutOrder:
-    values = {"name": cve, "team_id": team_id, "select": {"kinds": ["host", "lxc", "qemu"]}, "reboot": reboot}
+def _request(
+    cve: str, team_id: str, reboot: RebootRule, kinds: Sequence[str] = ("host", "lxc", "qemu")
+) -> rollout_api.RolloutOrder:
+    values = {"name": cve, "team_id": team_id, "select": {"kinds": list(kinds)}, "reboot": reboot}
     return parse(rollout_api.RolloutOrder, values | {"policy": {"mode": "apply", "cves": [cve]}})

@@ -1,7 +1,8 @@
 """Patches that changed their target without the snapshot or backup that they asked for, or that lost a service."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection
+from typing import NamedTuple
 
 from sqlalchemy import ColumnElement, select
 
@@ -25,3 +26,24 @@ def of_parents(
         order = StoredOrder(**row._mapping)
         found[order.parent_id or ""].append(order)
     return found
+
+
+class CaveatCounts(NamedTuple):
+    """Of a rollout: the targets that were patched without protection, and the patches that lost a service."""
+
+    unprotected: int
+    lost: int
+
+
+def count_caveats(tx: Tx, parent_ids: Collection[str]) -> dict[str, CaveatCounts]:
+    """Count them for each of some rollouts."""
+    is_bare, has_lost = UNPROTECTED_COLUMN.is_not(None), LOST_SERVICE_COLUMN.is_not(None)
+    query = select(operations.c.parent_id, operations.c.agent_id, operations.c.target, is_bare, has_lost)
+    bare, lost = defaultdict[str, set[tuple[str, str]]](set), Counter[str]()
+    for key, agent_id, target, is_unprotected, is_lost in tx.connection.execute(
+        query.where(operations.c.parent_id.in_(parent_ids), is_bare | has_lost)
+    ):
+        if is_unprotected:
+            bare[key].add((agent_id, target))
+        lost[key] += is_lost
+    return {key: CaveatCounts(len(bare[key]), lost[key]) for key in parent_ids}

@@ -160,8 +160,11 @@ _IN_OPEN_STATE = TARGETS.where(
 _POSITIONS = select(rollout_targets.c.position).where(_IN_ROLLOUT)
 _SUCCEEDED = _POSITIONS.where(rollout_targets.c.state == "succeeded")
 _AWAITING_VERDICT = _POSITIONS.where(rollout_targets.c.state == "pending", rollout_targets.c.step != "patch")
+_IN_ROLLOUTS = rollout_targets.c.operation_id.in_(bindparam("rollouts", expanding=True))
 _COUNTS = (
-    select(rollout_targets.c.state, rollout_targets.c.ring, func.count()).where(_IN_ROLLOUT).group_by("state", "ring")
+    select(rollout_targets.c.operation_id, rollout_targets.c.state, rollout_targets.c.ring, func.count())
+    .where(_IN_ROLLOUTS)
+    .group_by("operation_id", "state", "ring")
 )
 _MUTABLE_COLUMNS = (
     "ring",
@@ -231,9 +234,8 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, **filters: str
     """
     chosen: ColumnElement[bool] = rollouts.c.team_id.in_(teams)
     if filters.pop("by_hand", "") == "omit":
-        chosen &= rollouts.c.operation_id.in_(
-            select(operations.c.id).where(operations.c.kind == "rollout", ~IS_BY_HAND)
-        )
+        own = select(operations.c.id).where(operations.c.team_id.in_(teams), operations.c.kind == "rollout")
+        chosen &= rollouts.c.operation_id.in_(own.where(~IS_BY_HAND))
     for name, value in filters.items():
         if value:
             chosen &= (
@@ -396,17 +398,25 @@ def target_page(
 
 def counts(tx: Tx, rollout_id: str) -> dict[int, Counter[str]]:
     """Return the number of targets by ring and state."""
-    found: dict[int, Counter[str]] = defaultdict(Counter)
-    for state, ring, number in tx.connection.execute(_COUNTS, {"rollout": rollout_id}):
-        found[ring][state] = number
+    return counts_of_many(tx, [rollout_id])[rollout_id]
+
+
+def counts_of_many(tx: Tx, ids: Collection[str]) -> dict[str, dict[int, Counter[str]]]:
+    """Return the same for each of some rollouts."""
+    found: dict[str, dict[int, Counter[str]]] = {key: defaultdict(Counter) for key in ids}
+    for key, state, ring, number in tx.connection.execute(_COUNTS, {"rollouts": list(ids)}):
+        found[key][ring][state] = number
     return found
 
 
-def verdict_counts(tx: Tx, rollout_id: str) -> dict[str, int]:
-    """Return the number of targets by the level of their verdict, the worst first."""
-    level = func.coalesce(rollout_targets.c.verdict["level"].as_string(), "pending").label("level")
-    query = select(level, func.count()).where(_IN_ROLLOUT).group_by("level")
-    return in_order({row[0]: row[1] for row in tx.connection.execute(query, {"rollout": rollout_id})})
+def verdict_counts(tx: Tx, ids: Collection[str]) -> dict[str, dict[str, int]]:
+    """Return for each of some rollouts the number of targets by the level of their verdict, the worst first."""
+    level = func.coalesce(_LEVEL, "pending").label("level")
+    query = select(rollout_targets.c.operation_id, level, func.count()).where(_IN_ROLLOUTS)
+    found: dict[str, dict[str, int]] = {key: {} for key in ids}
+    for key, name, number in tx.connection.execute(query.group_by("operation_id", "level"), {"rollouts": list(ids)}):
+        found[key][name] = number
+    return {key: in_order(levels) for key, levels in found.items()}
 
 
 def verdicts_at(tx: Tx, rollout_id: str, levels: Collection[str]) -> Sequence[dict[str, Any]]:

@@ -35,6 +35,7 @@ from nanny_ops.control.windows import occurrence, window_service
 from nanny_ops.control.windows.api import Key, Named, read_definition
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.errors import PasswordRequired, Unauthorized, ValidationFailed
+from nanny_ops.protocol.rollout import RolloutPlan
 from nanny_ops.protocol.schedule import (
     Schedule,
     ScheduleCalendar,
@@ -115,6 +116,7 @@ class Checked(NamedTuple):
     night: Occurrences | None
     shown: Schedule
     revision: int
+    plan: RolloutPlan | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -147,7 +149,7 @@ async def create_schedule(
     body: Definition, person: AsPerson, control: Control, response: Response, dry: Dry = False
 ) -> Schedule:
     """Create a schedule, which runs at once if it names a window that is open; needs the role operator."""
-    request, night, shown, checked = await _check(control, person, "", body)
+    request, night, shown, checked, _ = await check_definition(control, person, "", body)
     if dry:
         response.status_code = 200
         return replace(shown, id="")
@@ -196,9 +198,8 @@ async def get_schedule(
     preview: Annotated[bool, Query(description="Also say in plain words what its next run will do.")] = False,
 ) -> Schedule:
     """Show a schedule with its next occurrence, its last run, and what will not work in the next ones."""
-    return await control.database.read(
-        lambda tx: _forecast(tx, schedule_service.visible(tx, person, schedule_id), control, preview=preview)
-    )
+    shown, _ = await read_with_plan(control, person, schedule_id, preview=preview)
+    return shown
 
 
 @router.put("/{schedule_id}", responses=REFUSED)
@@ -214,9 +215,7 @@ async def replace_schedule(
     Lists and `select` are replaced as a whole. A schedule that begins to install, or changes its
     kind of work, gets the default safeguards that the request leaves out.
     """
-    if sent is not None:
-        body = await control.database.read(lambda tx: _with_stored(tx, person, schedule_id, sent))
-    request, night, shown, checked = await _check(control, person, schedule_id, body)
+    request, night, shown, checked, _ = await check_definition(control, person, schedule_id, body, sent)
     if dry:
         return shown
     changed = await _write(
@@ -299,8 +298,21 @@ def _with_stored(tx: Tx, person: Person, key: str, sent: dict[str, Any]) -> Sche
     return replace(body, policy=replace(body.policy, probes=body.policy.probes[: len(whole["policy"]["probes"])]))
 
 
-async def _check(control: State, person: Person, key: str, body: ScheduleDefinition) -> Checked:
-    """Check a definition outside the writer."""
+async def read_with_plan(
+    control: State, person: Person, key: str, *, preview: bool
+) -> tuple[Schedule, RolloutPlan | None]:
+    """Return a schedule, and the plan that its preview describes."""
+    return await control.database.read(
+        lambda tx: _forecast(tx, schedule_service.visible(tx, person, key), control, preview=preview)
+    )
+
+
+async def check_definition(
+    control: State, person: Person, key: str, body: ScheduleDefinition, sent: dict[str, Any] | None = None
+) -> Checked:
+    """Check a definition outside the writer; in a change, the fields that are not ``sent`` keep their values."""
+    if sent is not None:
+        body = await control.database.read(lambda tx: _with_stored(tx, person, key, sent))
     if not body.name:
         raise ValidationFailed("name: give the schedule a name, such as 'weekly'.", field="name")
     settings = control.settings
@@ -314,11 +326,11 @@ async def _check(control: State, person: Person, key: str, body: ScheduleDefinit
             stored = SCHEDULES.get_to_change(tx, person, key, request.team_id)
             old = schedule_view.to_response(tx, stored, control.clock())
         schedule, revision = schedule_service.draft(tx, person, key, request, control.clock(), night=night)
-        shown = _forecast(tx, schedule, control, preview=True, night=night)
+        shown, plan = _forecast(tx, schedule, control, preview=True, night=night)
         if old is not None:
             shown = replace(shown, changes=schedule_changes.between(tx, old, shown, control.clock()))
         doubts = window_service.preview(night, control.clock(), 1).warnings if night else []
-        return Checked(request, night, replace(shown, warnings=[*doubts, *(shown.warnings or ())]), revision)
+        return Checked(request, night, replace(shown, warnings=[*doubts, *(shown.warnings or ())]), revision, plan)
 
     return await agent_query.plan(control, check)
 
@@ -352,19 +364,20 @@ async def _read_time(control: State, person: Person, key: str, body: ScheduleDef
 
 def _forecast(
     tx: Tx, schedule: schedule_store.Schedule, control: State, *, preview: bool, night: Occurrences | None = None
-) -> Schedule:
+) -> tuple[Schedule, RolloutPlan | None]:
     now = control.clock()
     shown = schedule_view.with_forecast(tx, schedule_view.to_response(tx, schedule, now), now)
     shown = schedule_view.with_gains(schedule, schedule_view.with_name_checked(tx, shown, now))
     if not preview:
-        return shown
+        return shown, None
     lines = []
     if night and shown.starts_now and has_passed(night.current(now), now):
         shown, lines = replace(shown, starts_now=False), [schedule_preview.PASSED]
-    full, brief, alarms = schedule_preview.describe(tx, schedule, shown, now)
+    full, brief, alarms, plan = schedule_preview.describe(tx, schedule, shown, now)
     report = _report(tx, shown.team_id)
     missing = [report] if report is NO_REPORT else []
-    return replace(shown, preview=[*lines, *full, report], brief=[*lines, *brief, *missing], alarms=[*alarms, *missing])
+    shown = replace(shown, preview=[*lines, *full, report], brief=[*lines, *brief, *missing])
+    return replace(shown, alarms=[*alarms, *missing]), plan
 
 
 def _report(tx: Tx, team_id: str) -> str:

@@ -21,6 +21,7 @@ from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.pages import fields as window_fields
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.logic import plan_words
+from nanny_ops.protocol.rollout import RolloutPlan
 from nanny_ops.protocol.schedule import SAFEGUARDS, Schedule, ScheduleRequest
 from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.window import Blackouts, WindowRequest
@@ -97,21 +98,24 @@ def _changed(new: dict[str, Any], old: dict[str, Any]) -> dict[str, Any]:
 
 
 async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Response:
-    person, control, dry = visit.person, visit.control, sent.get("step") != "save"
+    person, control = visit.person, visit.control
     try:
         request = await read_request(visit, old, sent)
         body = parse(schedule_api.ScheduleDefinition, request)
-        if old is None:
-            done = await schedule_api.create_schedule(body, person, control, Response(), dry)
+        if sent.get("step") != "save":
+            key, changed = (old.id, request) if old else ("", None)
+            checked = await schedule_api.check_definition(control, person, key, body, changed)
         else:
-            done = await schedule_api.replace_schedule(old.id, body, person, control, dry, request)
+            if old is None:
+                done = await schedule_api.create_schedule(body, person, control, Response())
+            else:
+                done = await schedule_api.replace_schedule(old.id, body, person, control, sent=request)
+            return visit.redirect(f"/console/schedules/{done.id}", _notice(done))
     except ValidationFailed as error:
         raise _in_terms_of_form(error, sent) from None
-    if not dry:
-        return visit.redirect(f"/console/schedules/{done.id}", _notice(done))
-    sent = _with_selection(sent, await _targets(visit, old, sent), done)
+    sent = _with_selection(sent, await _targets(visit, old, sent), checked.shown)
     visit.request.state.refused = FormState(sent)
-    return await _render(visit, old, sent, done)
+    return await _render(visit, old, sent, checked.shown, checked.plan)
 
 
 def _notice(stored: Schedule) -> str:
@@ -200,7 +204,9 @@ def _in_terms_of_form(error: ValidationFailed, sent: FormData) -> ValidationFail
     return ValidationFailed(f"{match[1][:-1].capitalize()} {number + 1}: {problem}", field=field)
 
 
-async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: Schedule | None = None) -> Response:
+async def _render(
+    visit: Visit, old: Schedule | None, sent: FormData, preview: Schedule | None = None, plan: RolloutPlan | None = None
+) -> Response:
     teams, base = [old.team_id] if old else visit.person.teams_as("operator"), _base(visit, old, FormData())
     windows, _ = await visit.control.database.read(lambda tx: window_store.page(tx, teams, MAX_WINDOWS, 0))
     # The time of a schedule cannot be edited while another schedule uses its window.
@@ -223,6 +229,6 @@ async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: S
         time=window_fields.shown(replace(own, cron="") if old and not old.time else own, sent),
         windows=choices,
         preview=preview,
-        table=await guest_table.rows(visit, preview) if preview else [],
+        table=guest_table.rows(plan),
         warnings=plan_words.unsaid(preview.warnings or (), preview.preview or ()) if preview else [],
     )

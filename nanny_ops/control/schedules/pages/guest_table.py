@@ -1,15 +1,9 @@
 """The next run of a schedule as a table of its guests."""
 
-from dataclasses import dataclass, field, fields
-from datetime import datetime
+from dataclasses import dataclass, field
 
-from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console.page import Visit
-from nanny_ops.control.rollouts import kind as rollout_kind
-from nanny_ops.errors import NannyError
 from nanny_ops.protocol.action import OfferedAction
-from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
-from nanny_ops.protocol.schedule import Schedule
+from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan
 from nanny_ops.protocol.selection import Skipped
 from nanny_ops.protocol.text.plural import at_least, counted
 
@@ -31,25 +25,12 @@ class Row:
     actions: list[OfferedAction] = field(default_factory=list)
 
 
-async def rows(visit: Visit, schedule: Schedule) -> list[Row]:
+def rows(plan: RolloutPlan | None) -> list[Row]:
     """Return the guests in their order, then those left out; none if no plan can be made, as the preview then says."""
-    if schedule.maintenance:
-        return []
-    terms = {term.name: getattr(schedule, term.name) for term in fields(RolloutTerms)}
-    request = RolloutRequest(**terms, name=schedule.name, team_id=schedule.team_id)
-    # A viewer sees the plan too, and a run has the rights of its team.
-    operator = Person(visit.person.id, "", "", is_admin=False, roles={schedule.team_id: "operator"})
-    start = visit.now
-    if schedule.next and not schedule.starts_now:
-        start = max(start, datetime.fromisoformat(schedule.next.start))
-    try:
-        plan = await visit.control.database.read(
-            lambda tx: rollout_kind.preview(tx, operator, request, visit.now, start)
-        )
-    except NannyError:
+    if plan is None:
         return []
     planned = [_planned(plan, ring, target) for ring in plan.rings for target in ring.targets]
-    return [*planned, *(_left_out(item) for item in plan.skipped if item.why not in {"gone", "template"})]
+    return [*planned, *(_left_out(item) for item in plan.skipped if item.why != "template")]
 
 
 def _planned(plan: RolloutPlan, ring: PlannedRing, target: PlannedTarget) -> Row:

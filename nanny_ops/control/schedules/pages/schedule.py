@@ -45,12 +45,12 @@ async def list_schedules(visit: AsVisit, paging: Paging, month: Month = "") -> R
 @directory.page("Schedule", "schedules#control-a-schedule")
 async def show_schedule(visit: AsVisit, schedule_id: str, paging: Paging, month: Month = "") -> Response:
     """Show a schedule with its window, its month and its runs."""
-    schedule = await schedule_api.get_schedule(schedule_id, visit.person, visit.control, preview=True)
+    schedule, plan = await schedule_api.read_with_plan(visit.control, visit.person, schedule_id, preview=True)
     window = await window_api.get_window(schedule.window_id, visit.person, visit.control)
     warnings = plan_words.unsaid(schedule.warnings or (), schedule.preview or ())
     runs = await schedule_api.list_schedule_runs(schedule.id, visit.person, visit.control, paging)
     calendar = await _calendar(visit, month, schedule.id)
-    table = await guest_table.rows(visit, schedule)
+    table = guest_table.rows(plan)
     return visit.render(
         "schedule.html", schedule=schedule, window=window, table=table, warnings=warnings, runs=runs, **calendar
     )

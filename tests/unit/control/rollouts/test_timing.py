@@ -42,7 +42,7 @@ def test_both_previews_of_a_schedule_compare_with_its_window(night: ScheduledFle
     night.change_window(duration_seconds=900)
     night.add(rings=[{"concurrency": 1}])
     shown = night.show()
-    full, brief, _ = night.database.read_now(
+    full, brief, *_ = night.database.read_now(
         lambda tx: schedule_preview.describe(tx, schedule_service.visible(tx, PERSON, "web"), shown, night.now)
     )
     for lines in (full, brief):

@@ -6,6 +6,7 @@ import json
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -19,6 +20,7 @@ from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Delivery, Refresher
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.holds import update_supply
+from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.update_status.store import package_store
 from nanny_ops.errors import ValidationFailed
@@ -178,3 +180,23 @@ def test_cve_fix_can_be_ordered_from_the_cli_and_the_console(
     check("2", stale={"web.service": ["tls"]})
     assert "installed but not running" in str(preview("--no-restart-services").exception.details)
     assert planned() == ["web1"]
+
+
+@pytest.mark.parametrize(("exposed", "reboot"), [(["web1"], "if-required"), (["web1", "pve1"], "never")])
+def test_the_page_plans_the_guests_once_and_reboots_nothing_with_a_host(
+    fleet: TestClient,
+    console: TestClient,
+    monkeypatch: pytest.MonkeyPatch,
+    tmp_path: Path,
+    exposed: list[str],
+    reboot: str,
+) -> None:
+    database, now = fleet.app.state.control.database, fleet.app.state.control.clock()
+    load_feeds(database, now, tmp_path)
+    database.write_now(lambda tx: [put_packages(tx, name, [package("tls", "1")], now) for name in exposed])
+    asyncio.run(Matcher(database, update_supply, lambda: now).run())
+    plan = Mock(wraps=rollout_kind.preview)
+    monkeypatch.setattr(rollout_kind, "preview", plan)
+    assert "web1" in console.get(f"/console/cves/{HOLE}/fix").text
+    requests = [call.args[2] for call in plan.call_args_list]
+    assert [request.reboot for request in requests if "lxc" in request.select.kinds] == [reboot]

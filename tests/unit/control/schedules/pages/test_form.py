@@ -2,10 +2,12 @@
 
 import re
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.rollouts import kind as rollout_kind
 from tests.support.form_fields import fields_of, press
 from tests.support.operator_client import sign_in_as, submit
 
@@ -129,6 +131,16 @@ def test_a_shared_window_outlives_its_schedule(console: TestClient, fleet: TestC
     send(console, f"{page}/edit", step="save", reboot="never")
     assert "weekly deleted" in submit(console, page, f"{page}/delete").text
     assert windows(fleet) == ["0 3 * * *"]
+
+
+def test_a_page_makes_the_plan_once(console: TestClient, fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
+    created = fleet.post("/api/schedules", json={"name": "weekly", "time": "sat 02:00"}).json()
+    page, plan = f"/console/schedules/{created['id']}", Mock(wraps=rollout_kind.preview)
+    monkeypatch.setattr(rollout_kind, "preview", plan)
+    assert "first, as the canary" in console.get(page).text
+    assert plan.call_count == 1
+    assert "first, as the canary" in send(console, f"{page}/edit", step="preview").text
+    assert plan.call_count == 2
 
 
 def test_a_box_adds_the_careful_defaults(console: TestClient, fleet: TestClient) -> None:
