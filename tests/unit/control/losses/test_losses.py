@@ -405,7 +405,7 @@ def test_the_console_asks_with_the_lines_of_the_command(
     asked = question_of(click(console, "/console/guests", f"/console/{action}", **fields))
     assert asked
     told = " ".join(site.must(line).stderr.splitlines())
-    assert asked == re.sub(r"(?<=nanny-ops undo) \w+", "", told)  # the copy exists only after the act
+    assert asked == re.sub(r"To undo: nanny-ops undo \w+", "To undo this, choose “Undo” on the next page.", told)
 
 
 def test_a_restore_names_the_database_that_it_replaces(
