@@ -9,15 +9,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.fleet.store import patch_status_store
 
-#: The reasons that release 0.9.0 and earlier counted, and that today's number omits.
-_COUNTED = ("exception", "not_selected")
-
 
 def without_holds(tx: Tx) -> None:
-    """Subtract the pending updates that were left for these reasons."""
+    """Subtract the pending updates that were left because of a hold."""
     scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
     left = select(scope, agents.c.id, packages.c.target).join_from(packages, agents, packages.c.agent_id == agents.c.id)
-    rows = tx.connection.execute(left.where(packages.c.left_because.in_(_COUNTED)))
+    rows = tx.connection.execute(left.where(packages.c.left_because == "exception"))
     counts = Counter((scope, patch_status_store.target_key(agent_id, target)) for scope, agent_id, target in rows)
     for place, count in counts.items():
         status = patch_status_store.find(tx, *place)
