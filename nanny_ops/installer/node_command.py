@@ -33,8 +33,29 @@ for name in $(compgen -e); do
     [[ $name =~ ^(NANNY_.*|_NANNY_OPS_COMPLETE|COMP_.*|TERM|COLORTERM|NO_COLOR|COLUMNS|TZ)$ ]] || export -n "$name"
 done
 export PATH=$PATH:{path} HOME=/root LANG=C.UTF-8
-pct exec $vmid -- env PATH={path} {program} "$@"
+# An export is written to a new folder in the container, and is then moved to the file that the admin has named.
+words=("$@") file=''
+for ((at = 1; at < $#; at++)); do
+    [[ ${{words[at]}} == --output=* || ${{words[at - 1]}} == --output ]] || continue
+    [[ ${{words[at],,}} =~ \.(csv|html|json)$ ]] || continue
+    file=${{words[at]#--output=}}
+    words[at]=${{words[at]%"$file"}}${{file##*/}}
+done
+if [[ $file ]]; then
+    [[ -d $(dirname -- "$file") && ! -d $file ]] || fail "Cannot write $file. Name a file in an existing folder."
+    folder=$(pct exec $vmid -- mktemp -d </dev/null) || fail "Check 'pct status $vmid', and the container's free space."
+fi
+pct exec $vmid -- env ${{file:+-C "$folder"}} PATH={path} {program} "${{words[@]}}"
 code=$?
+if [[ $file ]]; then
+    fetch='cat -- "$0/$1" 2>/dev/null; code=$?; rm -r -- "$0"; exit $code'
+    partial=$(mktemp -- "$file.XXXXXX")
+    if ! pct exec $vmid -- sh -c "$fetch" "$folder" "${{file##*/}}" </dev/null >"${{partial:-/dev/full}}" ||
+        ! mv -- "$partial" "$file"; then
+        rm -f -- "$partial"
+        ((code)) || fail "$file could not be copied from container $vmid to this node."
+    fi
+fi
 case $code in
 129 | 137 | 143)
     say "The command was interrupted, probably by a reboot of container $vmid. Tasks and runs that have begun" \
@@ -43,7 +64,7 @@ case $code in
 255) [[ $(pct status $vmid) == *running* ]] || say "To start the control plane, run 'pct start $vmid'." ;;
 *)
     for word; do
-        [[ -f $word || -f ${{word#-*=}} || $word =~ ^--out(put)?(=|$)|\.zip$ ]] || continue
+        [[ ! $file && (-f $word || -f ${{word#-*=}} || $word =~ ^--out(=|$)|\.zip$) ]] || continue
         say "Files are read and written in container $vmid, not on this node." \
             "Copy them with 'pct push $vmid FILE /root/FILE' or 'pct pull $vmid /root/FILE FILE'."
         break

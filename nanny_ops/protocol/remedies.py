@@ -81,5 +81,7 @@ class Remedies:
     #: The number of data files whose size was compared after the downgrade, and those that were gone or smaller.
     compared_files: Annotated[int, Ge(0)] = 0
     smaller_files: Files = field(default_factory=list)
+    #: Whether a list of the data files is missing, so that a migration or a loss may have gone unnoticed.
+    is_data_unread: bool = False
     #: For a guest without snapshot and backup: its folder with a copy of those files from before the downgrade.
     data_copy: Annotated[str, MaxLen(1024)] = ""

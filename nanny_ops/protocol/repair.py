@@ -73,7 +73,8 @@ class Repair:
     def doubts_data(self) -> bool:
         """Return whether a downgrade may have damaged data, so that the admin needs the state from before it."""
         was_downgraded = not {Remedy.DOWNGRADE_SUSPECTS, Remedy.DOWNGRADE_OTHERS}.isdisjoint(self.remedies.tried)
-        return was_downgraded and bool(self.remedies.migration or self.remedies.smaller_files)
+        remedies = self.remedies
+        return was_downgraded and bool(remedies.migration or remedies.smaller_files or remedies.is_data_unread)
 
     @property
     def before_rollback(self) -> str:
@@ -124,6 +125,8 @@ class Repair:
     def _compared(self) -> str:
         if self.remedies.smaller_files:
             return ""
+        if self.remedies.is_data_unread:
+            return "the data files could not be compared, so check that the older version has not damaged any data"
         if not (count := self.remedies.compared_files):
             return "no data files were compared"
         return f"the sizes of {counted(count, 'data file')} were compared: none was missing or smaller afterwards"

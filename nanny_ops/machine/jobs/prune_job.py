@@ -150,7 +150,9 @@ class PruneRun:
     def _remove_stream(self, candidate: Doomed) -> None:
         """Remove a kept state on ZFS, whose files only this node's record names."""
         record = self.kept_states.named(self.job.vmid, candidate.name)
-        if record is None:
+        if path := self.kept_states.unreadable(self.job.vmid).get(candidate.name):
+            self._note(candidate, "failed", expiry.why_unknown(candidate.name, path))
+        elif record is None:
             self._note(candidate, "gone", "It is not on this node.")
         elif record.job_id != candidate.operation_id:
             self._note(candidate, "refused", f"{candidate.operation_id} did not create it; it was not removed.")

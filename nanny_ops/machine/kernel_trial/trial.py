@@ -83,10 +83,7 @@ def abandon(node: Node) -> bool:
     if is_unfinished:
         timer.stop(node)
         units.stop(node)
-        try:
-            trial = state.read(node)
-        except MachineError:
-            trial = None
+        trial = recall(node)
         if trial is not None and trial.lacks_pin:
             reject(node, trial, clock.now())
             is_unfinished = False
@@ -94,6 +91,16 @@ def abandon(node: Node) -> bool:
         units.remove(node)
     state.remove(node)
     return is_unfinished
+
+
+def recall(node: Node) -> TrialRecord | None:
+    """Return the stored trial. If that is damaged and a newer kernel does not run, it has failed. Raises OSError."""
+    try:
+        return state.read(node)
+    except MachineError as error:
+        log.error("event=kernel_trial problem=%r", error.message)
+        lost = TrialRecord(job_id="", phase="done", old_kernel=running_kernel(node), new_kernel=newest_kernel(node))
+        return replace(lost, result=lost.ended("failed", error.message)) if lost.new_kernel != lost.old_kernel else None
 
 
 def reject(node: Node, trial: TrialRecord, now: datetime) -> None:

@@ -15,7 +15,7 @@ from nanny_ops.machine.kernel_trial import loader, pin, record, state, timer, un
 from nanny_ops.machine.kernel_trial.node import Node
 from nanny_ops.machine.kernel_trial.record import Missing
 from nanny_ops.machine.kernel_trial.state import TrialRecord
-from nanny_ops.machine.kernel_trial.trial import boot_id, disarm, reject, running_kernel
+from nanny_ops.machine.kernel_trial.trial import boot_id, disarm, recall, reject, running_kernel
 from nanny_ops.machine.proxmox.task import PACE, Pace
 from nanny_ops.protocol.agents.kernels import UNPIN
 from nanny_ops.protocol.kernel_trial import KernelTrial
@@ -38,13 +38,8 @@ class Verdict:
     def reach(self) -> None:
         """Do what the trial needs in this boot. Raises MachineError, OSError."""
         timer.stop(self.node)  # first, since this call may start guests
-        try:
-            trial = state.read(self.node)
-        except MachineError as error:
-            if loader.is_trial_boot(self.node):  # the unit fails, and systemd reboots into the old kernel
-                raise
-            log.error("event=kernel_trial problem=%r", error.message)
-            trial = None
+        # In the trial boot, a damaged state fails the unit, and systemd reboots into the old kernel.
+        trial = state.read(self.node) if loader.is_trial_boot(self.node) else recall(self.node)
         if trial is None or trial.phase == "done":
             self._clean_up(trial)
             return

@@ -8,6 +8,8 @@ import re
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
+import msgspec
+
 from nanny_ops.machine.system import atomic_file
 
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]{1,39}")
@@ -43,7 +45,7 @@ class Records:
     def add(self, record: Record) -> None:
         """Write a record to disk. Raises OSError."""
         self._folder.mkdir(mode=0o700, exist_ok=True)
-        # An agent that has gone back to 0.5 skips a record with a field that it does not know.
+        # After an upgrade is undone, the earlier agent skips a record with a field that it does not know.
         fields = {name: value for name, value in asdict(record).items() if value not in ({}, [], "")}
         atomic_file.replace(self._path(record), json.dumps(fields).encode())
 
@@ -52,16 +54,15 @@ class Records:
         self._path(record).unlink(missing_ok=True)
 
     def of(self, vmid: int | None) -> list[Record]:
-        """Return the records of a guest, or of all, oldest first; unreadable files are skipped."""
-        records = []
-        for path in sorted(self._folder.glob(f"{vmid or '*'}.*.json")):
-            try:
-                record = Record(**json.loads(path.read_text()))
-            except (OSError, ValueError, TypeError):
-                continue
-            if vmid in (record.vmid, None) and _NAME.fullmatch(record.name):
-                records.append(record)
-        return sorted(records, key=lambda record: (record.made, record.name))
+        """Return the records of a guest, or of all, oldest first, without the :meth:`unreadable` ones."""
+        records = filter(None, map(_read, self._folder.glob(f"{vmid or '*'}.*.json")))
+        valid = (record for record in records if vmid in (record.vmid, None) and _NAME.fullmatch(record.name))
+        return sorted(valid, key=lambda record: (record.made, record.name))
+
+    def unreadable(self, vmid: int) -> dict[str, Path]:
+        """Return the files of a guest's records that cannot be read, by the names of their snapshots."""
+        paths = sorted(self._folder.glob(f"{vmid}.*.json"))
+        return {path.stem.partition(".")[2]: path for path in paths if _read(path) is None}
 
     def named(self, vmid: int, name: str) -> Record | None:
         """Return the record of one snapshot; None if another node has made it."""
@@ -69,3 +70,10 @@ class Records:
 
     def _path(self, record: Record) -> Path:
         return self._folder / f"{record.vmid}.{record.name}.json"
+
+
+def _read(path: Path) -> Record | None:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=Record)
+    except (OSError, ValueError):
+        return None

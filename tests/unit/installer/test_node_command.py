@@ -26,7 +26,10 @@ import json, os, sys
 print(json.dumps([sys.argv[1:], sys.stdin.read(), dict(os.environ)]), flush=True)
 if "--watch" in sys.argv:
     os.kill(os.getpid(), 1)
-sys.exit(14)
+if "export" in sys.argv:
+    with open(sys.argv[-1].removeprefix("--output="), "w") as file:
+        file.write(os.getcwd())
+sys.exit(0 if "quiet" in sys.argv else 14)
 """
 CONFIG = Path(f"nodes/{NODE}/lxc/100.conf")
 
@@ -56,10 +59,35 @@ def test_arguments_input_and_exit_code_pass_unchanged_but_no_foreign_variable(no
 
 
 @pytest.mark.parametrize(
-    "words", ["cve report --output r.html", "script add state", "x --key=state", "cve bundle a.zip"]
+    "words", ["script keygen --out k.pem", "script add state", "x --key=state", "cve bundle a.zip"]
 )
 def test_a_file_argument_is_answered_with_how_to_copy_the_file(node: Host, words: str) -> None:
     assert b"'pct pull 100 /root/FILE FILE'" in node.run("nanny-ops", *words.split(), stdin=b"").stderr
+
+
+@pytest.mark.parametrize("words", [["--output", "my reports/r.html"], ["--output=my reports/r.html"]])
+def test_an_export_arrives_where_the_admin_has_named_it(node: Host, words: list[str]) -> None:
+    Path("my reports").mkdir()
+    done = node.run("nanny-ops", "export", *words, stdin=b"typed")
+    assert (done.exit_code, done.stderr, json.loads(done.stdout)[1]) == (14, b"", "typed")
+    assert [path.name for path in Path("my reports").iterdir()] == ["r.html"]
+    inside = Path(Path("my reports/r.html").read_text())
+    assert inside.is_absolute()
+    assert not inside.exists()
+
+
+@pytest.mark.parametrize(("word", "code"), [("fail", 14), ("quiet", 1)])
+def test_a_failed_export_leaves_the_existing_file(node: Host, word: str, code: int) -> None:
+    Path("r.csv").write_text("earlier")
+    assert node.run("nanny-ops", word, "--output", "r.csv", stdin=b"").exit_code == code
+    assert [path.read_text() for path in Path().glob("r.csv*")] == ["earlier"]
+
+
+def test_an_export_to_a_missing_folder_is_refused_and_the_flag_of_a_log_passes(node: Host) -> None:
+    done = node.run("nanny-ops", "export", "--output", "missing/r.csv", stdin=b"")
+    assert (done.exit_code, done.stdout) == (1, b"")
+    done = node.run("nanny-ops", "playbook", "log", "--output", "a/run", stdin=b"")
+    assert (json.loads(done.stdout)[0][-1], done.stderr) == ("a/run", b"")
 
 
 def test_a_command_that_a_reboot_ends_says_that_the_run_continues(node: Host) -> None:

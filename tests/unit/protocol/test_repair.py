@@ -55,6 +55,10 @@ def record(**facts: Any) -> ResultRecord:
     ("remedies", "claim"),
     [
         ({}, "no data files were compared"),
+        (
+            {"compared_files": 3, "is_data_unread": True},
+            "the data files could not be compared, so check that the older version has not damaged any data",
+        ),
         ({"compared_files": 3}, "the sizes of 3 data files were compared: none was missing or smaller afterwards"),
         (
             {"compared_files": 3, "smaller_files": ["/var/lib/shop/db"]},
@@ -70,7 +74,7 @@ def test_a_repair_claims_only_what_was_compared(remedies: dict[str, Any], claim:
     assert told.values("kept_state") == [
         "snapshot nanny-kept-a has the state from before the downgrade, until 2027-01-23 02:04 UTC"
     ]
-    assert ("open a" in told.values("recovery")) == ("smaller_files" in remedies)
+    assert ("open a" in told.values("recovery")) == bool({"smaller_files", "is_data_unread"} & remedies.keys())
     assert not told.values("data_loss")
 
 

@@ -196,7 +196,10 @@ def _keep_state(context: JobContext) -> str:
         try:
             _copy_data(context, folders)
         except StepFailed as error:
-            context.notes.append(f"The kept state lacks the data on bind mounts and shares. {error.problem.reason}")
+            why = f"The kept state lacks the data on bind mounts and shares. {error.problem.reason}"
+            if not signs.has_both_lists(context):  # then neither a sign nor a copy would protect that data
+                raise StepFailed(Outcome.UNPROTECTED, f"Nothing was downgraded. {why}") from error
+            context.notes.append(why)
     return kept
 
 
@@ -305,6 +308,7 @@ def _compare_data(context: JobContext) -> None:
     """Record which data files the downgrade has left smaller. Raises StepFailed if one looks destroyed."""
     found = signs.after_downgrade(context, context.journal.facts.downgraded)
     state.report(context, compared_files=found.compared, smaller_files=found.smaller[:MAX_NAMED])
+    state.report(context, is_data_unread=not found.is_complete)
     if found.destroyed:
         sign = f"{found.destroyed[0]} lost data when the previous version was installed."
         signs.mark(context, state.patch_id(context), dict.fromkeys(found.owners, sign))

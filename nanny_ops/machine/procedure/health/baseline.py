@@ -1,6 +1,6 @@
 """The state of each target before its last patch, kept on the node for the later checks of that patch.
 
-A later downgrade has a file of its own, since a run may still check the patch. ``baseline_transfer.py`` brings
+A later downgrade or patch does not replace it, since a run may still check the patch. ``baseline_transfer.py`` brings
 a baseline to another node of the cluster.
 """
 
@@ -28,6 +28,8 @@ FOLDER = "baselines"
 KEPT = 35 * 86_400
 #: The files of a target, by the ends of their names. A carried baseline must not replace the node's own.
 _PATCH, _DOWNGRADE, _CARRIED = "", ".downgrade", ".carried"
+#: The file of a patch that a later one has followed has this word and its ID; a target keeps so many of them.
+_EARLIER, MAX_EARLIER = ".earlier-", 3
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,15 +75,15 @@ class Baseline:
         before = replace(self.before, rows=[*ends, *(row for row in self.before.rows if not row.startswith(tags))])
         return replace(self, before=before)
 
-    def after_downgrade(self, downgrade: "Baseline") -> Self:
-        """Return it without the updates that a downgrade has taken back, and without that task's restarts and errors.
+    def after(self, later: "Baseline") -> Self:
+        """Return it without the updates that a later task has replaced, and without that task's restarts and errors.
 
-        The state before the patch stays, so a service that the downgrade has not brought back is still missed.
+        The state before the patch stays, so a service that the later task has not brought back is still missed.
         """
-        packages = {name: version for name, version in self.packages.items() if name not in downgrade.packages}
-        images = [one for one in self.images if all(one.image != other.image for other in downgrade.images)]
-        renewed = self.with_log_ends(downgrade.last) if downgrade.last else self
-        return replace(renewed, last=downgrade.last, counts=[], packages=packages, images=images)
+        packages = {name: version for name, version in self.packages.items() if name not in later.packages}
+        images = [one for one in self.images if all(one.image != other.image for other in later.images)]
+        renewed = self.with_log_ends(later.last) if later.last else self
+        return replace(renewed, last=later.last, counts=[], packages=packages, images=images)
 
 
 @dataclass(frozen=True)
@@ -98,17 +100,22 @@ class BaselineStore:
 
     def read(self, vmid: int | None, order_id: str, *, is_carried: bool = False) -> Baseline | None:
         """Return the baseline of a target if it is that of this patch, and can be read."""
-        return next(
-            (one for one in self.all_of(vmid) if (one.order_id, one.is_carried) == (order_id, is_carried)), None
-        )
+        files = self._files(vmid)
+        path = _path_of(files, order_id, is_carried=is_carried)
+        if path is None:
+            return None
+        found, newest = files[path], files.get(self._path(vmid, _PATCH))
+        is_behind = newest and newest.last and (found.last is None or found.last.time <= newest.last.time)
+        return found.after(newest) if newest and is_behind and _EARLIER in path.name else found
 
     def write(self, vmid: int | None, baseline: Baseline) -> None:
-        """Replace the baseline of a target, and remove old ones. Raises OSError."""
-        path, earlier = self._path(vmid, _kind_of(baseline)), self.all_of(vmid)
+        """Store a baseline of a target, and remove old ones. Raises OSError."""
+        files = self._files(vmid)
+        if (path := _path_of(files, baseline.order_id, is_carried=baseline.is_carried)) is None:
+            path = self._path(vmid, _kind_of(baseline))
+            self._supersede(vmid, files, baseline)
         path.parent.mkdir(mode=0o700, exist_ok=True)
         atomic_file.replace(path, msgspec.json.encode(baseline))
-        if all(one.order_id != baseline.order_id for one in earlier):
-            self._supersede(vmid, earlier, baseline)
         oldest = path.stat().st_mtime - KEPT
         for other in path.parent.iterdir():
             with contextlib.suppress(FileNotFoundError):  # the job of another target is at work too
@@ -123,22 +130,37 @@ class BaselineStore:
 
     def all_of(self, vmid: int | None) -> list[Baseline]:
         """Return the node's own baselines of a target and the carried one, whatever their patches."""
-        found = []
-        for kind in (_PATCH, _DOWNGRADE, _CARRIED):
+        return list(self._files(vmid).values())
+
+    def _files(self, vmid: int | None) -> dict[Path, Baseline]:
+        found = {}
+        for path in (*(self._path(vmid, kind) for kind in (_PATCH, _DOWNGRADE, _CARRIED)), *self._earlier(vmid)):
             with contextlib.suppress(OSError, msgspec.DecodeError):
-                found.append(msgspec.json.decode(self._path(vmid, kind).read_bytes(), type=Baseline))
+                found[path] = msgspec.json.decode(path.read_bytes(), type=Baseline)
         return found
 
-    def _supersede(self, vmid: int | None, earlier: list[Baseline], new: Baseline) -> None:
+    def _earlier(self, vmid: int | None) -> list[Path]:
+        pattern = self._path(vmid, f"{_EARLIER}*")
+        return list(pattern.parent.glob(pattern.name))
+
+    def _supersede(self, vmid: int | None, files: dict[Path, Baseline], new: Baseline) -> None:
         """Bring the other baselines of a target in line with a task that has just changed it."""
         if _kind_of(new) == _PATCH:
             self._path(vmid, _DOWNGRADE).unlink(missing_ok=True)
+            if previous := files.get(self._path(vmid, _PATCH)):
+                self._path(vmid, _PATCH).replace(self._path(vmid, f"{_EARLIER}{previous.order_id}"))
+            for path in sorted(self._earlier(vmid), key=lambda path: path.stat().st_mtime_ns)[:-MAX_EARLIER]:
+                path.unlink()
         elif _kind_of(new) == _DOWNGRADE:
-            for one in (one for one in earlier if _kind_of(one) != _DOWNGRADE):
-                self.write(vmid, one.after_downgrade(new))
+            for one in (one for one in files.values() if _kind_of(one) != _DOWNGRADE):
+                self.write(vmid, one.after(new))
 
     def _path(self, vmid: int | None, kind: str) -> Path:
         return self.state_dir / self.folder / f"{HOST if vmid is None else vmid}{kind}.json"
+
+
+def _path_of(files: dict[Path, Baseline], order_id: str, *, is_carried: bool) -> Path | None:
+    return next((path for path, one in files.items() if (one.order_id, one.is_carried) == (order_id, is_carried)), None)
 
 
 def _kind_of(baseline: Baseline) -> str:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from nanny_ops.errors import SnapshotHeld
 from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
-from nanny_ops.machine.proxmox import zfs_stream
+from nanny_ops.machine.proxmox import zfs, zfs_stream
 from nanny_ops.protocol.kept_state import LIFETIME
 
 
@@ -16,10 +16,30 @@ def has_expired(record: Record, now: float) -> bool:
 
 
 def check_not_needed(jobs_dir: Path, vmid: int, name: str) -> None:
-    """Raise SnapshotHeld if a stream can only be read together with this snapshot."""
-    for record in Records(jobs_dir, KEPT_STATES).of(vmid):
-        if record.base == name and any(Path(folder).exists() for folder in record.folders):
+    """Raise SnapshotHeld if a stream can only be read together with this snapshot, or if that is unknown."""
+    records = Records(jobs_dir, KEPT_STATES)
+    for record in records.of(vmid):
+        if record.base == name and not all(_was_removed(Path(folder)) for folder in record.folders):
             raise SnapshotHeld(f"Snapshot {name} stays for now, since the kept state {record.name} needs it.")
+    for kept, path in records.unreadable(vmid).items():
+        if zfs.is_stream_source(kept):
+            raise SnapshotHeld(f"Snapshot {name} stays, since a kept state may need it. {why_unknown(kept, path)}")
+
+
+def why_unknown(name: str, record: Path) -> str:
+    """Return what an admin does about a stream whose record cannot be read."""
+    return (
+        f"The record {record} cannot be read. When you no longer need that kept state, delete the record, "
+        f"and the folder {zfs_stream.FOLDER}/{name} on the guest's storages."
+    )
+
+
+def _was_removed(folder: Path) -> bool:
+    """Return whether a stream's folder is known to be gone; its parent is missing too if a dataset is not mounted."""
+    try:
+        return folder not in folder.parent.iterdir()
+    except OSError:
+        return False
 
 
 def remove_stream(records: Records, record: Record) -> None:

@@ -168,7 +168,8 @@ def test_the_files_of_an_admin_are_neither_changed_nor_named(disk: BootDisk, cap
     assert (files(disk), capsys.readouterr()) == (before, ("", ""))
 
 
-def test_a_damaged_state_file_does_not_prevent_disarming(disk: BootDisk) -> None:
+def test_a_damaged_state_file_does_not_prevent_disarming_under_the_newest_kernel(disk: BootDisk) -> None:
+    disk.write("proc/sys/kernel/osrelease", NEW)
     before = files(disk)
     arm(disk)
     disk.write(state.FILE, "{")

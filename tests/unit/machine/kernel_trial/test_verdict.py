@@ -250,13 +250,24 @@ def test_a_failed_disarming_is_reported_and_repeated_at_the_next_boot(machine: T
     assert machine.is_clean
 
 
-def test_a_damaged_state_fails_the_unit_of_the_trial_and_is_cleaned_up_afterwards(machine: TrialNode) -> None:
+def test_a_damaged_state_fails_the_unit_of_the_trial_and_the_old_kernel_is_pinned(machine: TrialNode) -> None:
     trial.begin(machine.node, "r-1")
     machine.write(state.FILE, "{")
     machine.power_on()
     assert main(["confirm"], machine.node) == 1
     machine.reboot()
     assert (machine.kernel, machine.is_clean) == (OLD, True)
+    assert pin.own(machine.node).no_verdict
+    machine.reboot()
+    assert machine.kernel == OLD
+
+
+def test_abandoning_a_damaged_trial_pins_the_running_kernel(machine: TrialNode) -> None:
+    trial.begin(machine.node, "r-1")
+    machine.write(state.FILE, "{")
+    trial.abandon(machine.node)
+    machine.reboot()
+    assert (machine.kernel, machine.is_clean, pin.pinned_kernel(machine.node)) == (OLD, True, OLD)
 
 
 def test_abandoning_leaves_nothing(machine: TrialNode) -> None:

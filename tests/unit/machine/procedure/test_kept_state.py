@@ -173,6 +173,28 @@ def test_any_stream_of_the_guest_holds_its_own_snapshot(tmp_path: Path) -> None:
             expiry.check_not_needed(jobs, 101, name)
 
 
+def test_a_stream_on_a_dataset_that_is_not_mounted_holds_its_snapshot(tmp_path: Path) -> None:
+    folders = [str(tmp_path / "nanny-kept/nanny-kept-1-zfs")]
+    record = Record(vmid=101, name="nanny-kept-1-zfs", job_id="job", made=1, base="nanny-1", folders=folders)
+    Records(tmp_path / "jobs", KEPT_STATES).add(record)
+    with pytest.raises(SnapshotHeld):
+        expiry.check_not_needed(tmp_path / "jobs", 101, "nanny-1")
+
+
+@pytest.mark.parametrize("content", [b"", b"\xff", b'{"vmid": 101}'])
+def test_a_stream_whose_record_cannot_be_read_is_not_gone_and_holds_the_snapshots(node: Node, content: bytes) -> None:
+    patched(node, rootfs=THIN)
+    record = node.jobs.parent / KEPT_STATES / "101.nanny-kept-1-zfs.json"
+    record.parent.mkdir(exist_ok=True)
+    record.write_bytes(content)
+    base = Doomed(name="nanny-1", operation_id="patch-1")
+    result = node.prune(101, base, Doomed(name="nanny-kept-1-zfs", operation_id="rollback-1"))
+    assert [one.outcome for one in result.removals] == ["failed", "left"]
+    assert all(str(record) in one.reason for one in result.removals)
+    record.rename(record.with_name("101.nanny-kept-1.json"))  # a snapshot needs no other
+    assert node.prune(101, base).outcome == "ok"
+
+
 def shared(node: Node) -> sharing.Sharing:
     return sharing.find(PveGuest(node.api, "pve1", 101, node.pace), node.root, Pmxcfs(node.folder / "none"), "nanny-1")
 

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
+from urllib.parse import quote
 
 import msgspec
 
@@ -16,7 +17,7 @@ from nanny_ops.machine.procedure import remedy_state as state
 from nanny_ops.machine.procedure.downgrade.migration import changes, data_files
 from nanny_ops.machine.procedure.downgrade.migration.data_files import Folder, Listing
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
-from nanny_ops.machine.procedure.health.baseline import FOLDER
+from nanny_ops.machine.procedure.health.baseline import FOLDER, BaselineStore
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import JobFacts
 from nanny_ops.machine.system import atomic_file
@@ -48,15 +49,11 @@ _BEFORE_DOWNGRADE = "data-before-downgrade.json"
 
 
 @dataclass(frozen=True)
-class _Stored:
-    order_id: str
-    listing: Listing
-
-
-@dataclass(frozen=True)
 class Comparison:
     """The data after a downgrade: as in ``changes.Shrinkage``, with the sources whose data looks destroyed."""
 
+    #: False if one of the three lists is missing.
+    is_complete: bool
     compared: int = 0
     smaller: list[str] = field(default_factory=list)
     destroyed: list[str] = field(default_factory=list)
@@ -65,8 +62,18 @@ class Comparison:
 
 def note_before(context: JobContext) -> None:
     """List the data files before a job installs updates; a failure of that is none of the job."""
+    checked = {_path(context, one.order_id) for one in BaselineStore.of(context).all_of(context.job.vmid)}
+    pattern = _path(context, "*")
+    for path in set(pattern.parent.glob(pattern.name)) - checked:
+        with suppress(OSError):  # it is removed with the old baselines at the latest
+            path.unlink()
     if (listing := data_files.read(context)) is not None:
-        _write(context, _path(context), _Stored(context.job.job_id, listing))
+        _write(context, _path(context, context.job.job_id), listing)
+
+
+def has_both_lists(context: JobContext) -> bool:
+    """Return whether :func:`record` could compare the data files with those before the patch."""
+    return _read(context.directory / _BEFORE_DOWNGRADE) is not None and _before_patch(context) is not None
 
 
 def record(context: JobContext, patch_id: str, stdout: bytes) -> None:
@@ -75,12 +82,12 @@ def record(context: JobContext, patch_id: str, stdout: bytes) -> None:
     updates = [entry.update for entry in Record.of(context).read() if entry.update.patch_id == patch_id]
     now = data_files.read(context)
     if now is not None:
-        _write(context, context.directory / _BEFORE_DOWNGRADE, _Stored(context.job.job_id, now))
+        _write(context, context.directory / _BEFORE_DOWNGRADE, now)
     suspect = facts.suspects[0].name if facts.suspects else ""
     found = dict.fromkeys(_likely(updates, suspect), logged(facts.evidence))
     for package, sign in printed(stdout).items():
         found |= dict.fromkeys((one.source for one in downgrade.named(updates, [package])), sign)
-    for path, before in _before_patch(context).items():
+    for path, before in (_before_patch(context) or {}).items():
         if now is not None and (sign := changes.conversion(path, before, now.get(path, Folder()))):
             found |= dict.fromkeys(_owners(facts, path, before, updates, suspect), sign)
     mark(context, patch_id, found)
@@ -119,27 +126,28 @@ def logged(evidence: Sequence[SavedEvidence]) -> str:
 
 def folders_of(context: JobContext, updates: Sequence[RecentUpdate]) -> Listing | None:
     """Return the folders that may hold the data of some updates, as :func:`record` saw them; None if it could not."""
-    listing = _read(context.directory / _BEFORE_DOWNGRADE, context.job.job_id)
+    listing = _read(context.directory / _BEFORE_DOWNGRADE)
     if listing is None:
         return None
     facts = context.journal.facts
     # A crashed program is in no list.
-    known = {path: one for path, one in _before_patch(context).items() if one.programs}
+    known = {path: one for path, one in (_before_patch(context) or {}).items() if one.programs}
     named = {path: replace(one, programs=known.get(path, one).programs) for path, one in listing.items()}
     return {path: one for path, one in named.items() if one.files and _owners(facts, path, one, updates)}
 
 
 def after_downgrade(context: JobContext, updates: Sequence[RecentUpdate]) -> Comparison:
-    """Compare the data of downgraded updates with its state before the downgrade; nothing if a list is missing."""
+    """Compare the data of downgraded updates with its state before the downgrade."""
     folders = folders_of(context, updates)
-    if not folders or (now := data_files.read(context)) is None:
-        return Comparison()
-    first = _before_patch(context)
+    if folders is None or (now := data_files.read(context) if folders else {}) is None:
+        return Comparison(is_complete=False)
+    first = _before_patch(context) or {}
     found = {
         path: changes.shrinkage(first.get(path, one), one, now.get(path, Folder())) for path, one in folders.items()
     }
     harmed = [path for path, one in found.items() if one.destroyed]
     return Comparison(
+        is_complete=has_both_lists(context),
         compared=sum(one.compared for one in found.values()),
         smaller=[name for one in found.values() for name in one.smaller],
         destroyed=[name for one in found.values() for name in one.destroyed],
@@ -196,24 +204,24 @@ def _stem(name: str) -> str:
     return re.split("[^a-z]", name.lower(), maxsplit=1)[0]
 
 
-def _before_patch(context: JobContext) -> Listing:
-    return _read(_path(context), state.patch_id(context)) or {}
+def _before_patch(context: JobContext) -> Listing | None:
+    return _read(_path(context, state.patch_id(context)))
 
 
-def _path(context: JobContext) -> Path:
-    return context.directory.parent.parent / FOLDER / f"{context.job.vmid}.data.json"
+def _path(context: JobContext, patch_id: str) -> Path:
+    name = f"{context.job.vmid}.data-{quote(patch_id, safe='*')}.json"  # the sender of an order chooses the ID
+    return context.directory.parent.parent / FOLDER / name
 
 
-def _read(path: Path, order_id: str) -> Listing | None:
+def _read(path: Path) -> Listing | None:
     with suppress(OSError, msgspec.DecodeError):
-        stored = msgspec.json.decode(path.read_bytes(), type=_Stored)
-        return stored.listing if stored.order_id == order_id else None
+        return msgspec.json.decode(path.read_bytes(), type=Listing)
     return None
 
 
-def _write(context: JobContext, path: Path, stored: _Stored) -> None:
+def _write(context: JobContext, path: Path, listing: Listing) -> None:
     try:
         path.parent.mkdir(mode=0o700, exist_ok=True)
-        atomic_file.replace(path, msgspec.json.encode(stored))
+        atomic_file.replace(path, msgspec.json.encode(listing))
     except OSError as error:  # nothing is compared then, and the report says so
         context.log(error)

@@ -1,6 +1,7 @@
 """A job downgrades a broken guest in two rounds, and rolls it back only as the last resort."""
 
 import errno
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -8,17 +9,20 @@ import pytest
 from nanny_ops.machine.packages.note import Notes
 from nanny_ops.machine.procedure.applications import update
 from nanny_ops.machine.procedure.downgrade import automatic, reporting
-from nanny_ops.machine.procedure.downgrade.migration import data_files
+from nanny_ops.machine.procedure.downgrade.migration import data_copy, data_files, signs
 from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile, Folder, Listing
 from nanny_ops.machine.procedure.health import baseline, sample
 from nanny_ops.machine.procedure.health import result as health_result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.workflow import PUT_BACK_MARK
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.outside_state import OutsideState
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
+from nanny_ops.protocol.repair import Repair
 from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, AptGuest, output
 from tests.unit.machine.procedure.stage import UNIT, ended, hook
 
@@ -346,6 +350,46 @@ def test_a_guest_whose_state_cannot_be_kept_is_downgraded_only_if_it_is_known_to
     monkeypatch.setattr(data_files, "read", lambda _context: listing)
     guest.patch("3", **NIGHT)
     assert guest.installations == installations
+
+
+@pytest.mark.parametrize("unread_at", [None, 0, 1, 2])
+def test_a_downgrade_says_if_any_list_of_the_data_files_is_missing(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, unread_at: int | None
+) -> None:
+    listing = {"/var/lib/app": Folder(files={"/var/lib/app/db": DataFile(inode=1, size=100)})}
+    monkeypatch.setattr(data_files, "read", lambda _context: None if len(guest.installations) == unread_at else listing)
+    assert guest.patch("3", **PROTECTED).end == "downgraded"
+    assert Repair(remedies=guest.report.remedies).doubts_data is (unread_at is not None)
+
+
+@pytest.mark.parametrize(("is_listed", "installations"), [(True, ["3", "1"]), (False, ["3"])])
+def test_data_outside_the_kept_state_is_not_downgraded_over_without_a_list_or_a_copy(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, is_listed: bool, installations: list[str]
+) -> None:
+    def too_large(*_arguments: object) -> str:
+        raise StepFailed(Outcome.UNPROTECTED, "Too large.")
+
+    listing = {"/srv/app": Folder(files={"/srv/app/db": DataFile(inode=1, size=100)})}
+    monkeypatch.setattr(data_files, "read", lambda _context: listing if is_listed else None)
+    monkeypatch.setattr(data_copy, "make", too_large)
+    guest.facts["outside_state"] = OutsideState(files=["/srv/app/db"])
+    guest.patch("3", **PROTECTED)
+    assert guest.installations == installations
+
+
+@pytest.mark.parametrize(("has_baseline", "is_kept"), [(True, True), (False, False)])
+def test_a_further_patch_leaves_the_data_list_of_a_patch_that_may_still_be_checked(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, has_baseline: bool, is_kept: bool
+) -> None:
+    monkeypatch.setattr(data_files, "read", lambda _context: {})
+    context = guest.play.context()
+    signs.note_before(context)
+    signs.record(context, context.job.job_id, b"")
+    if has_baseline:
+        stored = baseline.Baseline(order_id=context.job.job_id, before=sample.Sample(profile_rows=[]))
+        baseline.BaselineStore.of(context).write(context.job.vmid, stored)
+    signs.note_before(replace(context, job=replace(context.job, job_id="manual")))
+    assert signs.has_both_lists(context) is is_kept
 
 
 @pytest.mark.parametrize(("size", "outcome"), [(100, "ok"), (0, "unhealthy")])

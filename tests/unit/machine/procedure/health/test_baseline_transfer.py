@@ -2,6 +2,7 @@
 
 import base64
 import json
+import os
 import zlib
 from collections.abc import Sequence
 from dataclasses import asdict, replace
@@ -14,7 +15,7 @@ from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure import target_network
 from nanny_ops.machine.procedure.health import baseline_transfer
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
-from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health.baseline import MAX_EARLIER, Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.health.watcher import Watcher
 from nanny_ops.machine.procedure.network_probe import Checked
@@ -174,6 +175,26 @@ def test_a_service_that_a_downgrade_has_not_brought_back_is_still_lost(tmp_path:
     node.look = guest(boot="a", is_up=False)
     node.later_task("down", node.look, Downgrade(packages=["app"]))
     assert [change.name for change in node.check("").losses()] == ["app.service"]
+
+
+@pytest.mark.parametrize(("is_up", "result"), [(True, "healthy"), (False, "broken")])
+def test_a_patch_is_still_checked_after_further_patches(tmp_path: Path, is_up: bool, result: str) -> None:
+    node = Node(tmp_path, guest(boot="a"), is_in_cluster=False)
+    node.patch()
+    for number in (2, 3):
+        node.later_task(f"op-{number}", guest(boot="a", pid=5 + number), None)
+    node.look = guest(boot="a", pid=8, is_up=is_up)
+    assert [node.check("", verifies=key).watch.result for key in ("op-1", "op-3", "op-1")] == [result] * 3
+
+
+def test_a_target_keeps_only_a_few_baselines_and_the_check_of_one_replaces_no_other(tmp_path: Path) -> None:
+    store = BaselineStore(tmp_path)
+    for number in range(MAX_EARLIER + 3):
+        store.write(101, Baseline(order_id=f"op-{number}", before=guest(boot="a")))
+        os.utime(tmp_path / "baselines/101.json", (number, FOREVER + number))
+    store.write(101, Baseline(order_id="op-2", before=guest(boot="a"), drawing=["app"]))
+    assert sorted(one.order_id for one in store.all_of(101)) == [f"op-{2 + n}" for n in range(MAX_EARLIER + 1)]
+    assert store.read(101, "op-2").drawing == ["app"]
 
 
 def test_a_further_patch_replaces_the_baseline_of_a_downgrade(tmp_path: Path) -> None:
