@@ -26,6 +26,7 @@ from nanny_ops.machine.interface.plan import (
     for_dry_run,
 )
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
+from nanny_ops.machine.launch.launcher import DOWNGRADES, PROTECTION
 from nanny_ops.machine.trust import carried_baseline, client_check, regression_check
 from nanny_ops.machine.trust.policy import HOST
 from nanny_ops.patch_scripts.assembled import release_script
@@ -43,10 +44,8 @@ from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.updater import PREFIX, UpdaterPlan, is_application
 
 log = logging.getLogger(__name__)
-#: Seconds allowed for the steps around a script except hooks, and for a backup or snapshot and its rollback.
-STEPS, PROTECTION = 3600, 12 * 3600
-#: Runs of the script after a failure: two rounds of downgrades, and one that installs the updates again.
-DOWNGRADES = 3
+#: Seconds allowed for the steps around a script except hooks.
+STEPS = 3600
 #: Bytes sent of each output after the control plane refused the full result as too large.
 TRUNCATED_BYTES = 256 * 1024
 REASON_CAP, PACKAGES_CAP = 4096, 50_000

@@ -30,6 +30,8 @@ CAP = 65536
 MARGIN = 3600
 #: Extra seconds for a job that protects its target: backup and restore of a large guest take hours.
 PROTECTION = 12 * 3600
+#: Runs of the script after a failure: two rounds of downgrades, and one that installs the updates again.
+DOWNGRADES = 3
 #: Seconds between asking a unit to end and killing it.
 STOP = 30
 #: Limits of a job: share of the machine's memory, and number of tasks. Building kernel modules on many cores takes
@@ -237,14 +239,16 @@ def _seconds(directory: Path) -> int:
         order: dict[str, Any] = json.loads((directory / "order.json").read_bytes())
         plan = order.get("plan") or {}
         hooks = sum(int(hook["timeout_seconds"]) for hook in plan.get("hooks", []))
-        protection = PROTECTION if plan.get("protect", "none") != "none" else 0
+        protection = PROTECTION if plan.get("protect", "none") != "none" or plan.get("undo") else 0
         runs = 2 if plan.get("release_upgrade") else 1  # the download has the same limit
-        runs += 2 if (order.get("images") or {}).get("update") else 0  # so have the pulls and the recreation
+        has_images = (order.get("images") or {}).get("update") or (plan.get("downgrade") or {}).get("images")
+        runs += 2 if has_images else 0  # so have the pulls and the recreation
         runs += 1 if (order.get("updaters") or {}).get("run") else 0
         trial = rehearsal.seconds(int(order["timeout_seconds"])) if plan.get("rehearse") else 0
         wait = int((plan.get("release_upgrade") or {}).get("wait_for_repair_seconds", 0))
         protection += kept_state.SECONDS if "snapshot" in order else 0  # a rollback
         more = hooks + protection + trial + repair_wait.longest(wait, int(order["timeout_seconds"]))
+        more += DOWNGRADES * (int(order["timeout_seconds"]) + MARGIN) if plan.get("save_packages") else 0
         return runs * int(order["timeout_seconds"]) + int(plan.get("bake_seconds", 0)) + more
     except (OSError, ValueError, KeyError, TypeError, AttributeError):
         return 0

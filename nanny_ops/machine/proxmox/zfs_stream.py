@@ -4,7 +4,6 @@ ZFS rolls back only to its newest snapshot, and a clone would keep a snapshot fr
 It lies in the storage's own dataset, so it has the encryption of the volumes, and does not fill the node's root.
 """
 
-import os
 import sys
 from collections import defaultdict
 from collections.abc import Sequence
@@ -14,6 +13,7 @@ from pathlib import Path
 from nanny_ops.errors import MachineError, ProxmoxError
 from nanny_ops.machine.proxmox import zfs
 from nanny_ops.machine.run import ProcessResult, run, run_to_files
+from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.logic.package_list import plain
 
@@ -99,11 +99,7 @@ def _send(source: Source, base: str, name: str) -> None:
     _check(result)
     log.unlink()
     for folder in (file.parent, file.parent.parent, source.mount_point):
-        descriptor = os.open(folder, os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)
+        atomic_file.sync_folder(folder)
 
 
 def _get(dataset: str, name: str) -> str:

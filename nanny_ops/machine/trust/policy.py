@@ -37,7 +37,7 @@ HOST = "host"
 #: Default path of the policy file.
 DEFAULT_FILE = Path("/etc/nanny-ops/policy.toml")
 #: Kinds of operations.
-PATCH, REBOOT, UPDATE, INVESTIGATION, PRUNE = "patch", "reboot", "update", "investigation", "prune"
+PATCH, UPDATE, INVESTIGATION = "patch", "update", "investigation"
 ROLLBACK, READINESS, UNPIN = "rollback", "readiness", "unpin"
 #: What ``operations`` may list; a release upgrade is a patch that needs a permission of its own.
 OPERATIONS: tuple[str, ...] = (*get_args(Kind), RELEASE_UPGRADE)

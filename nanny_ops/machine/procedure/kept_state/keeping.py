@@ -72,14 +72,13 @@ def _save(keeper: Keeper, plan: Plan, name: str, before: Change) -> str:
 
 def _back_up(keeper: Keeper, plan: Plan, before: Change) -> str:
     """Create a protected backup and return its volume. Raises ProxmoxError."""
-    pve, protection = keeper.site.pve, keeper.journal.facts.protection
-
-    def is_dispensable(entry: dict[str, Any]) -> bool:
-        note, is_of_this_patch = str(entry.get("notes") or ""), protection and entry["volid"] == protection.name
-        return bool(maker_of(note)) and not kept_state.is_description(note) and not is_of_this_patch
-
+    pve = keeper.site.pve
     with suppress(ProxmoxError):  # vzdump names the limit if that remains in the way
-        for volume in backup.in_the_way(pve.api, plan.guest, plan.backup_storage, is_dispensable):
+        of_patches = list(filter(_is_of_patch, backup.on_storage(pve.api, plan.guest, plan.backup_storage)))
+        # The newest one has the guest as it was before the faulty patch, whichever job repairs that.
+        last_good = backup.newest(of_patches, 0) or {}
+        older = {entry["volid"] for entry in of_patches} - {last_good.get("volid")}
+        for volume in backup.in_the_way(pve.api, plan.guest, plan.backup_storage, lambda one: one["volid"] in older):
             backup.remove(pve.api, plan.guest, volume, seconds=snapshot.SECONDS, pace=pve.pace)
     note = kept_state.description(keeper.job_id, before)
     created = backup.dump(pve.api, plan.guest, plan.backup_storage, note=note, may_freeze=True, pace=pve.pace)
@@ -87,3 +86,8 @@ def _back_up(keeper: Keeper, plan: Plan, before: Change) -> str:
     if (newest := backup.newest(listed, Upid.parse(created.upid).started)) is None:
         raise ProxmoxError(f"vzdump succeeded, but storage {plan.backup_storage} lists no new backup.")
     return str(newest["volid"])
+
+
+def _is_of_patch(entry: dict[str, Any]) -> bool:
+    note = str(entry.get("notes") or "")
+    return bool(maker_of(note)) and not kept_state.is_description(note)

@@ -1,15 +1,14 @@
 """What the steps of a patch job ask about the state of their guest, and how they keep it before a downgrade."""
 
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from nanny_ops.errors import ProxmoxError, StateNotKept
 from nanny_ops.machine.procedure import protection_check
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.kept_state import keeping, method, sharing
 from nanny_ops.machine.procedure.kept_state.keeping import Keeper
-from nanny_ops.machine.procedure.kept_state.method import Plan, Site
+from nanny_ops.machine.procedure.kept_state.method import Site
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import snapshot
@@ -20,13 +19,12 @@ from nanny_ops.protocol.operation import Outcome
 
 @dataclass(frozen=True, kw_only=True)
 class Obstacles:
-    """Sentences on what stands in the way of a remedy; each is empty if nothing does."""
+    """Sentences on what stands in the way of a rollback; each is empty if nothing does."""
 
     #: Who else uses a volume of the job's snapshot.
     shared_volume: str = ""
-    #: Why the state cannot be kept before a rollback, and why not even before a downgrade.
+    #: Why the state cannot be kept before a rollback.
     not_kept: str = ""
-    not_kept_before_downgrade: str = ""
 
 
 def obstacles(context: JobContext) -> Obstacles:
@@ -35,17 +33,16 @@ def obstacles(context: JobContext) -> Obstacles:
     What cannot be read now is no obstacle yet: a rollback waits for the API, and checks again before it acts.
     """
     if (pve := context.pve) is None:
-        why = f"The guest's current state cannot be kept. {context.no_pve}".strip()
-        return Obstacles(not_kept=why, not_kept_before_downgrade=why)
-    found = Obstacles()
+        return Obstacles(not_kept=f"The guest's current state cannot be kept. {context.no_pve}".strip())
+    shared = ""
     with suppress(ProxmoxError, StepFailed):
         if name := _own_snapshot(context):
-            found = Obstacles(shared_volume=sharing.find(pve, context.root, Pmxcfs(context.pmxcfs), name).description)
-        site = _site(context, pve)
-        if why := _refusal(method.choose, site):
-            found = replace(found, not_kept=why)
-            found = replace(found, not_kept_before_downgrade=_refusal(method.choose_before_downgrade, site))
-    return found
+            shared = sharing.find(pve, context.root, Pmxcfs(context.pmxcfs), name).description
+        try:
+            method.choose(_site(context, pve))
+        except StateNotKept as error:
+            return Obstacles(shared_volume=shared, not_kept=error.message)
+    return Obstacles(shared_volume=shared)
 
 
 def keep_before_downgrade(context: JobContext, *, may_back_up: bool = True) -> KeptState:
@@ -69,14 +66,6 @@ def keep_before_downgrade(context: JobContext, *, may_back_up: bool = True) -> K
     except ProxmoxError as error:
         lead = "" if isinstance(error, StateNotKept) else "The guest's current state could not be kept. "
         raise StepFailed(Outcome.UNPROTECTED, f"{lead}{error.message}") from error
-
-
-def _refusal(choose: Callable[[Site], Plan], site: Site) -> str:
-    try:
-        choose(site)
-    except StateNotKept as error:
-        return error.message
-    return ""
 
 
 def _own_snapshot(context: JobContext) -> str:

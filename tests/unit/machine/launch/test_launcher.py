@@ -67,6 +67,19 @@ def test_a_unit_has_limits_a_name_and_no_secret(tmp_path: Path, monkeypatch: pyt
     assert not any("nsk_secret" in word for word in argv)
 
 
+@pytest.mark.parametrize(
+    ("plan", "more"),
+    [
+        ({"save_packages": True}, 3 * (600 + MARGIN)),
+        ({"save_packages": True, "undo": {"patch_id": "p"}}, 3 * (600 + MARGIN) + launcher.PROTECTION),
+        ({"downgrade": {"images": ["redis:7"]}}, 2 * 600),
+    ],
+)
+def test_systemd_leaves_a_job_the_time_for_its_downgrades(tmp_path: Path, plan: dict[str, object], more: int) -> None:
+    (tmp_path / "order.json").write_text(json.dumps({"timeout_seconds": 600, "plan": plan}))
+    assert f"--property=RuntimeMaxSec={600 + more + MARGIN}" in unit_argv(tmp_path, "", "/usr/bin")
+
+
 def test_a_procedure_has_the_time_that_it_needs(tmp_path: Path) -> None:
     plan = {"bake_seconds": 50, "protect": "require-backup", "hooks": [{"timeout_seconds": 7}]}
     (tmp_path / "order.json").write_text(json.dumps({"timeout_seconds": 600, "plan": plan}))

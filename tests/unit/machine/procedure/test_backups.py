@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.kept_state import keeping, method
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
@@ -142,3 +143,17 @@ def test_a_backup_without_size_time_or_guest_does_not_protect_a_patch(tmp_path: 
     node.backups[0].pop(missing, None)
     outcome = patch(tmp_path, node, backup_storage="", backup_max_age_hours=24)
     assert outcome is (Outcome.UNPROTECTED if missing else Outcome.OK)
+
+
+@pytest.mark.parametrize(("backups", "removed"), [([THEIRS, OURS, OURS], []), ([OURS, OURS, OURS], [1])])
+def test_a_kept_state_of_a_later_job_never_replaces_the_backup_of_the_last_patch(
+    tmp_path: Path, backups: list[dict[str, Any]], removed: list[int]
+) -> None:
+    node = BackupNode()
+    node.add(*backups)
+    context = Play(tmp_path, Plan(), node).context()
+    site = method.Site(pve=context.pve, root=context.root, base="")
+    keeper = keeping.Keeper(site=site, journal=context.journal, jobs_dir=tmp_path / "jobs", job_id="undo-1", now=0)
+    plan = method.Plan(method="backup", guest=context.pve.find(), volumes={}, storages={}, backup_storage="store")
+    keeping.keep(keeper, plan, "downgrade")
+    assert node.removed() == removed

@@ -84,8 +84,7 @@ def test_a_job_gives_up_such_a_rollback_at_once(node: Node) -> None:
 
 def test_such_a_guest_can_still_be_downgraded(node: Node) -> None:
     patched(node, rootfs=THIN, mp0=ON_ZFS)
-    found = patch_job.obstacles(node.patch(101))
-    assert (bool(found.not_kept), found.not_kept_before_downgrade) == (True, "")
+    assert patch_job.obstacles(node.patch(101)).not_kept
     assert (node.keep_before_downgrade(101).method, changes(node)) == ("snapshot", ["snapshot"])
 
 
