@@ -236,6 +236,7 @@ save_packages "$work/plan"
 ! $dry_run || finish "$work/plan"
 begin_downloads "$archives"
 ! $download_only || download_plan
+copy_overwritten
 if [ ! -s "$work/plan" ]; then
     report_changes # a repair may have made some
     finish "$work/changed"

@@ -1,9 +1,12 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# Name the files that were changed on this system, and that an upgrade replaces without a question: dpkg keeps only
-# configuration files.
+# Name and copy the files that were changed on this system, and that an upgrade replaces without a question: dpkg keeps
+# only configuration files.
 #
 # "dpkg --verify" would read every file of each package. A package's files are no newer than its list of checksums, so
 # only those that are newer are read. A file that was replaced by one with an older date is not found.
+
+# Each file has its own path below this folder, so only its last copy stays.
+overwritten_copies=/var/backups/nanny-overwritten
 
 # Print the paths that an upgrade does not overwrite. A package's own list of configuration files lacks the obsolete ones,
 # such as an edited file after a downgrade; dpkg's status has them all.
@@ -26,6 +29,15 @@ changed_files() { # the same
         awk -v skip="${#root}" 'FILENAME == ARGV[1] { packaged[$0] = 1; next } !($0 in packaged) { print substr($0, 35 + skip) }' "$work/packaged" -
 }
 
+# Only root may enter the folder, since a copy of a setuid program gets no fixes.
+copy_overwritten() {
+    [ -s "$work/overwritten" ] || return 0
+    # shellcheck disable=SC2016 # these are of the inner shell
+    (umask 077 && mkdir -p "$root$overwritten_copies" && cd "$root/" &&
+        sed 's/^/./' "$work/overwritten" | tr '\n' '\0' | xargs -0 sh -c 'cp -p --parents "$@" "$0"' "$root$overwritten_copies") ||
+        fail 100 "the changed files that the updates overwrite cannot be copied to $overwritten_copies. Nothing was changed."
+}
+
 report_overwritten() { # plan
     if ! kept_files >"$work/kept-files"; then
         note warning text "dpkg's list of configuration files cannot be read, so it is unknown whether the updates overwrite edited files."
@@ -35,11 +47,11 @@ report_overwritten() { # plan
         record=$database/info/$package
         [ -f "$record.md5sums" ] || record=$record:$native
         [ -f "$record.md5sums" ] || continue
-        changed_files "$record" | awk -v OFS='\t' -v package="$package" 'NR <= 3 { files = files (NR > 1 ? ", " : "") $0 }
+        changed_files "$record" | tee -a "$work/overwritten" | awk -v OFS='\t' -v package="$package" -v copies="$overwritten_copies" 'NR <= 3 { files = files (NR > 1 ? ", " : "") $0 }
             END {
                 if (NR > 3) files = files " and " NR - 3 " more"
                 if (NR) print files, package, "The update of " package " overwrites what was changed on this system: " files \
-                    ". To keep such a change, move it to /etc (for a unit, \047systemctl edit\047), or use dpkg-divert."
+                    ". The patch copies them to " copies ". To keep such a change in effect, move it to /etc (for a unit, \047systemctl edit\047), or use dpkg-divert."
             }'
-    done | head -n 10 | cautions overwritten
+    done | sed -n 1,10p | cautions overwritten
 }

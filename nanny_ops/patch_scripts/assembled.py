@@ -75,7 +75,8 @@ def _common_function(name: str) -> str:
 
 def next_boot_script() -> str:
     """Return a script that prints what the next boot of a target would lack, a problem on each line."""
-    return _boot_script(f"check_network() {{ echo {NEXT_BOOT_NODE}; }}; if read_kernels; then boot_problems; fi")
+    checks = "if read_kernels; then check_passphrase; boot_problems; fi"
+    return _boot_script(f"check_network() {{ echo {NEXT_BOOT_NODE}; }}; {checks}")
 
 
 def network_script() -> str:

@@ -36,6 +36,42 @@ check_fstab() {
         boot_problem fstab "/etc/fstab names $device for $place, which does not exist, so the boot would stop. Correct that line, or add the option nofail."
     done
 }
+# Print the encrypted devices that only a person opens at boot. A key file, a TPM, Clevis and a script need nobody.
+prompting_devices() {
+    awk '{ sub(/#.*/, ""); gsub(/\r/, ""); options = "," $4 }
+        NF && options !~ /,(noauto|tpm2-device=|keyscript=)/ && $3 ~ /^(none|-)?$/ || options ~ /decrypt_keyctl/ && options !~ /,noauto/ { print $1 }' \
+        "$root/etc/crypttab" 2>/dev/null | while read -r name; do
+        [ -e "$root/etc/cryptsetup-keys.d/$name.key" ] || [ -e "$root/usr/bin/clevis" ] || echo "$name"
+    done
+    # Arch Linux and Alpine name their root device to the kernel instead.
+    grep -q -s cryptkey "$root/proc/cmdline" || sed -n 's/.*crypt\(device\|root\)=\([^ ]*\).*/\2/p' "$root/proc/cmdline" 2>/dev/null
+    dataset=$(awk '$2 == "/" && $3 == "zfs" { print $1 }' "$root/proc/mounts" 2>/dev/null)
+    [ -z "$dataset" ] || dataset=$(timeout 10 zfs get -H -o value encryptionroot "$dataset" 2>/dev/null)
+    [ "${dataset:--}" = - ] || [ "$(timeout 10 zfs get -H -o value keylocation "$dataset" 2>/dev/null)" != prompt ] || echo "$dataset"
+}
+# This is no defect of the machine, so it counts only when a reboot is due.
+check_passphrase() {
+    for name in $(prompting_devices | head -n 1); do
+        boot_problem passphrase "The boot would wait for the passphrase of $name. Reboot at the console, or add the line 'passphrase' to /etc/nanny-ops/next-boot-ignore if the disk is opened automatically."
+    done
+}
+# ZFS does not import a pool for writing unless it knows each active feature. A module has their names as text.
+check_pool_features() { # version
+    [ "$1" != "$running" ] && has_module "$next_modules" zfs '\./' || return 0
+    features=$(timeout 10 zpool get -H -o property,value all 2>/dev/null | awk '$2 == "active" && sub(/^feature@/, ":", $1) { print $1 }')
+    [ -n "$features" ] || return 0
+    known=$(zfs_features "$1" "$next_modules")
+    # If no name is found, the module cannot be read.
+    [ -n "$known" ] || return 0
+    for name in $(zfs_features "$running" "$running_modules" | grep -v -x -F "$known" | head -n 1); do
+        boot_problem zfs "The kernel $1 cannot import a ZFS pool, since it lacks the active feature ${name#:}. Use a newer kernel."
+    done
+}
+zfs_features() { # version, its modules: those of "features" that it knows
+    echo "$2" | awk '$1 ~ /^z(fs|common)$/ { print $2 }' | while read -r file; do
+        case $file in *.xz) xz -dc ;; *.zst) zstd -dc ;; *.gz) gzip -dc ;; *) cat ;; esac 2>/dev/null <"$root/lib/modules/$1/$file"
+    done | tr '\000' '\n' | grep -a -o -F "$features" | sort -u
+}
 
 # Print the modules that drive a block device, its controller, and the devices below it.
 disk_modules() ( # name, such as dm-1

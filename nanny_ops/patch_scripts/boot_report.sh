@@ -133,7 +133,10 @@ report_pin() {
 # Print a warning for each problem; a dry run tells what they will be after its plan.
 report_next_boot() ( # plan
     read_kernels || exit 0
-    if $dry_run; then foreseen_problems "$1"; else boot_problems; fi | unaccepted | sed "s/$tab/$tab$tab/" | cautions next_boot
+    {
+        if [ "${required:-}" = true ] || [ "${reboot_rule:-}" = always ] || [ -n "$(planned_kernel "$1")" ]; then check_passphrase; fi
+        if $dry_run; then foreseen_problems "$1"; else boot_problems; fi
+    } | unaccepted | sed "s/$tab/$tab$tab/" | cautions next_boot
     report_pin
     $dry_run || report_unused_modules
     $dry_run || report_outdated_loaders

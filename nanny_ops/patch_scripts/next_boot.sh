@@ -5,8 +5,8 @@
 # VM, that must stay below 64 KiB after URL encoding.
 #
 # A problem is a line with a name, a tab, and sentences that include the remedy. The name is that of a module or of a
-# network interface, or else "initramfs", "loader", "root", "fstab", "network" or "sdn". The administrator accepts a problem by
-# writing its name into /etc/nanny-ops/next-boot-ignore.
+# network interface, or else "initramfs", "loader", "root", "fstab", "passphrase", "network" or "sdn". The administrator
+# accepts a problem by writing its name into /etc/nanny-ops/next-boot-ignore.
 
 boot_problem() { # name, sentences
     printf '%s\t%s\n' "$1" "$2"
@@ -323,6 +323,7 @@ check_kernel() { # version, or nothing
     [ -n "$1" ] || return 0
     check_image "$1"
     check_modules "$1"
+    check_pool_features "$1"
     check_initramfs "$1"
 }
 check_installed_kernel() { # version

@@ -1,6 +1,7 @@
 """The holds and exclusions that a restore ends, the pause that follows it, and the one message about it.
 
-The notice waits in a file for the next start, since the restored database may not be migrated yet.
+The notice waits in a file for the next start, since the restored database may not be migrated yet. A restore or
+rollback of the control plane's whole guest leaves no notice, and shows in the next reading of Proxmox VE.
 """
 
 from collections.abc import Iterator
@@ -12,11 +13,13 @@ from pathlib import Path
 import msgspec
 import structlog
 
+from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.admin import pairing
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.store import proxmox_store, selection_store
 from nanny_ops.control.guests import stored_exclusion
 from nanny_ops.control.holds.store import hold_store
@@ -28,6 +31,7 @@ from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import DatabaseUnreachable
 from nanny_ops.protocol.exclusion import TAG
+from nanny_ops.protocol.pve.inventory import InventoryReport
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.local_times import moment
 
@@ -78,16 +82,28 @@ def announce(database: Database, data_dir: Path, now: datetime) -> None:
     except (OSError, ValueError, msgspec.DecodeError) as error:  # no reason to stay down, or to go on patching
         log.warning("notice of the restore not read", reason=str(error))
         notice = Notice("", {})
-    database.write_now(lambda tx: _pause_and_tell(tx, notice, now))
+    backup = f"its backup of {moment(parse_stamp(notice.made_at))}" if notice.made_at else "a backup"
+    database.write_now(lambda tx: _pause_and_tell(tx, backup, notice.ended, now))
     file.unlink()
 
 
-def _pause_and_tell(tx: Tx, notice: Notice, now: datetime) -> None:
-    backup = f"its backup of {moment(parse_stamp(notice.made_at))}" if notice.made_at else "a backup"
+def after_report(tx: Tx, agent: HostAgent, report: InventoryReport, now: datetime) -> None:
+    """Pause each team and tell it, if a stored report has shown that Proxmox VE set the control plane's guest back."""
+    tasks = [guest.last_tasks for guest in (*report.lxc, *report.qemu) if guest.last_tasks]
+    if not any(last.restored_at or last.rolled_back_at for last in tasks):
+        return
+    for guest in own_machine.guests(tx, agent.team_id, [proxmox_store.cluster_of(tx, agent.id) or agent.id]):
+        is_spare = (guest.signs or {}).get("copy_of") and guest.status != "running"  # as after the test of a backup
+        if guest.set_back_at == now and not is_spare:
+            _pause_and_tell(tx, f"a backup or snapshot of {guest.name} ({guest.vmid}) in Proxmox VE", {}, now)
+            return
+
+
+def _pause_and_tell(tx: Tx, backup: str, ended_by_team: dict[str, list[str]], now: datetime) -> None:
     title = f"The control plane was restored to {backup}, and all changes are paused"
     for team_id in team_store.every(tx):
         switch.begin(tx, StoredPause(team_id, f"the control plane was restored to {backup}", "", now, None))
-        ended = notice.ended.get(team_id)
+        ended = ended_by_team.get(team_id)
         lost = "Later changes of holds, exclusions, windows, schedules and accounts are lost."
         cause = f"{lost} {sentence(ended) if ended else 'Check them, and repeat what is missing.'}"
         problem = Problem(code="restored", tone="warn", title=title, cause=cause, advice=switch.HOW_TO_END)

@@ -1,15 +1,17 @@
-"""What a start of a guest needs on its node beside its volumes: devices, mounted directories and bridges.
+"""What a start of a guest needs on its node beside its volumes: devices, mappings, mounted directories and bridges.
 
-Proxmox VE looks for them only at a start, so they can disappear while the guest runs. A USB device of a VM is not
-among them, since the VM starts without it.
+Proxmox VE looks for them only at a start, so they can disappear while the guest runs. A USB device of a VM counts
+only in a resource mapping, since the VM otherwise starts without it.
 """
 
 import re
 from collections.abc import Iterator, Mapping
+from string import digits
 from typing import Any
 
 from nanny_ops.errors import ProxmoxError
-from nanny_ops.machine.proxmox.guest_location import Guest
+from nanny_ops.machine.procedure.pve_guest import local_node
+from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.machine.run import run
 from nanny_ops.machine.targets.target import STANDARD_PATH
@@ -22,6 +24,12 @@ _WITH_PATH = re.compile(r"rootfs|(?:dev|mp|scsi|virtio|sata|ide|serial|parallel)
 _PATH = re.compile(r"(?:^|,(?=\w+=))(?:path=|volume=|file=)?(/[^,]*)")
 _PCI_ADDRESS = re.compile(r"(?:([0-9a-f]{4,}):)?([0-9a-f]{2}:[0-9a-f]{2})(\.[0-7])?")
 _BRIDGE = re.compile(r"(?:^|,)bridge=([\w.-]+)")
+#: The kind of resource mapping that a setting can name, and how it names one.
+_MAPPINGS = {
+    "hostpci": ("pci", re.compile(r"(?:^|,)mapping=([\w-]+)")),
+    "usb": ("usb", re.compile(r"(?:^|,)mapping=([\w-]+)")),
+    "virtiofs": ("dir", re.compile(r"(?:^|,)(?:dirid=)?([\w-]+)(?:,|$)")),
+}
 
 
 def missing(api: Api, guest: Guest, conf: Mapping[str, Any]) -> str:
@@ -36,6 +44,10 @@ def missing(api: Api, guest: Guest, conf: Mapping[str, Any]) -> str:
         bridge = _BRIDGE.search(str(value)) if re.fullmatch(r"net\d+", setting) else None
         if bridge and not _has_bridge(api, guest, bridge[1]):
             return f"the bridge {bridge[1]} ({setting})"
+        kind, pattern = _MAPPINGS.get(setting.rstrip(digits), ("", None))
+        mapping = pattern.search(str(value)) if pattern else None
+        if mapping and not _has_mapping(api, guest, kind, mapping[1]):
+            return f"the resource of the mapping {mapping[1]} ({setting})"
     return ""
 
 
@@ -65,3 +77,10 @@ def _has_bridge(api: Api, guest: Guest, name: str) -> bool:
     if _exists(f"/sys/class/net/{name}"):
         return True
     return any(row.get("iface") == name for row in api.get(f"nodes/{guest.node}/network", type="any_bridge") or ())
+
+
+def _has_mapping(api: Api, guest: Guest, kind: str, name: str) -> bool:
+    """Have Proxmox VE check a mapping as a start does. Its only warning is that the node has no entry."""
+    node = local_node(api, HERE) if guest.node == HERE else guest.node
+    rows = api.get(f"cluster/mapping/{kind}", **{"check-node": node}) or ()
+    return any(row.get("id") == name and not (row.get("checks") or row.get("errors")) for row in rows)

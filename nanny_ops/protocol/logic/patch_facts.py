@@ -82,7 +82,7 @@ KINDS = {
     # From here to old_kernels, the keys are codes of the script's warnings.
     "release_blocked": Kind("pending", "{names} (apt cannot install all packages of this release yet)"),
     "major_version": Kind("note", "new major version: {names}"),
-    "overwritten": Kind("note", "local changes were overwritten: {names}"),
+    "overwritten": Kind("note", "local changes were overwritten (see /var/backups/nanny-overwritten): {names}"),
     "not_saved": Kind("note", "the previous version was not saved for a downgrade: {names}"),
     "node_mismatch": Kind("note", "possibly too new for the node: {names}"),
     "driver_update": Kind("note", "new driver: {names}; after the node's next boot, GPU containers need that version"),

@@ -459,6 +459,66 @@ def test_root_must_name_a_device(disk: BootDisk, options: str, problems: list[st
 
 
 @each_shell
+def test_a_boot_that_would_wait_for_a_passphrase_is_a_problem(disk: BootDisk, its_shell: list[str]) -> None:
+    unattended = """# <name> <device> none
+
+        swap /dev/sda3 /dev/urandom swap
+        usb UUID=1 none luks,noauto
+        data UUID=2 /etc/data.key luks\r
+        sealed UUID=3 none luks,tpm2-device=auto
+        fetched UUID=4 none luks,keyscript=/usr/local/sbin/fetch-key
+        found UUID=5 -
+    """
+    disk.write("etc/cryptsetup-keys.d/found.key")
+    disk.write("etc/crypttab", unattended)
+    assert disk.problems(its_shell) == {}
+    for rest in ("none luks,discard", "", "-\r", "group luks,keyscript=decrypt_keyctl"):
+        disk.write("etc/crypttab", f"{unattended}sda5_crypt UUID=6 {rest}\n")
+        assert "passphrase of sda5_crypt" in disk.problems(its_shell)["passphrase"]
+    disk.write("usr/bin/clevis")
+    assert disk.problems(its_shell) == {}
+
+
+def test_the_passphrase_of_a_root_device_outside_crypttab(disk: BootDisk) -> None:
+    options = f"BOOT_IMAGE=/boot/vmlinuz-{OLD} cryptdevice=UUID=1:root"
+    disk.write("proc/cmdline", f"{options}\n")
+    assert "UUID=1:root" in disk.problems()["passphrase"]
+    disk.write("proc/cmdline", f"{options} cryptkey=rootfs:/key\n")
+    assert disk.problems() == {}
+    disk.write("proc/mounts", "rpool/ROOT/pve-1 / zfs rw 0 0\n")
+    answers = 'case "$5 $6" in "encryptionroot rpool/ROOT/pve-1") echo rpool/ROOT ;; "keylocation rpool/ROOT") echo'
+    disk.program("zfs", f"{answers} file:///key ;; *) exit 1 ;; esac")
+    assert disk.problems() == {}
+    disk.program("zfs", f"{answers} prompt ;; *) exit 1 ;; esac")
+    assert "passphrase of rpool/ROOT." in disk.problems()["passphrase"]
+
+
+def test_a_patch_names_the_passphrase_only_if_a_reboot_is_due(disk: BootDisk) -> None:
+    disk.write("etc/crypttab", "root UUID=1 none luks\n")
+    assert reported(disk, "required=false; report_next_boot") == []
+    kernel = f"proxmox-kernel-{NEWER}-signed\t\t6.17.2-1\n"
+    for setting, plan in (("required=true", ""), ("reboot_rule=always", ""), ("required=false", kernel)):
+        assert [one.subject for one in reported(disk, f"{setting}; report_next_boot", plan)] == ["passphrase"]
+    disk.write("etc/nanny-ops/next-boot-ignore", "passphrase\n")
+    assert reported(disk, "required=true; report_next_boot") == []
+    assert disk.problems() == {}
+
+
+@each_shell
+def test_the_next_kernel_must_know_the_active_features_of_a_pool(disk: BootDisk, its_shell: list[str]) -> None:
+    common, expansion = "\0com.delphix:hole_birth\0", "\0org.openzfs:raidz_expansion\0"
+    disk.write(f"lib/modules/{OLD}/zfs/zfs.ko", common + expansion)
+    disk.write(f"lib/modules/{NEW}/zfs/zfs.ko", common)
+    rows = "printf 'size\\t1T\\nfeature@hole_birth\\tactive\\nfeature@raidz_expansion\\t%s\\n'"
+    disk.program("zpool", f"{rows} enabled")
+    assert disk.problems(its_shell) == {}
+    disk.program("zpool", f"{rows} active")
+    assert "active feature raidz_expansion." in disk.problems(its_shell)["zfs"]
+    disk.write(f"lib/modules/{NEW}/zfs/zfs.ko", common + expansion)
+    assert disk.problems(its_shell) == {}
+
+
+@each_shell
 def test_fstab_counts_only_where_a_missing_disk_stops_the_boot(disk: BootDisk, its_shell: list[str]) -> None:
     harmless = """UUID="ab-12" /srv ext4 defaults
         #UUID=gone /old ext4 defaults
@@ -474,7 +534,7 @@ def test_fstab_counts_only_where_a_missing_disk_stops_the_boot(disk: BootDisk, i
         tank/data /data zfs defaults
     """
     disk.write("dev/disk/by-uuid/ab-12")
-    disk.write("etc/crypttab", "vault UUID=ab-12 none\n")
+    disk.write("etc/crypttab", "vault UUID=ab-12 /etc/vault.key\n")
     disk.write("etc/fstab", harmless)
     assert disk.problems(its_shell) == {}
     disk.write("etc/fstab", f"{harmless}UUID=gone /backup ext4 defaults 0 2")

@@ -5,6 +5,7 @@ from typing import Any
 
 from fastapi import Request
 
+from nanny_ops.control.admin import restore_notice
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.http import body_limit
@@ -74,6 +75,7 @@ async def report_inventory(request: Request, agent: AsAgent, control: Control) -
 
     def store(tx: Tx) -> InventoryAnswer:
         answer = fleet_inventory.ingest(tx, agent, report, decoded, now, observe, is_connected)
+        restore_notice.after_report(tx, agent, report, now)
         reading_wakeup.after_report(tx, agent, now)
         return answer
 

@@ -3,6 +3,7 @@
 from datetime import datetime, timedelta
 from pathlib import Path
 
+import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.admin import restore_notice
@@ -50,3 +51,31 @@ def test_a_restored_control_plane_is_paused_and_says_so(fleet: TestClient, tmp_p
     text = database.read_now(lambda tx: event_text.describe(tx, TEAM, record))
     assert "all changes are paused" in text.title
     assert "nanny-ops resume" in text.lines[0]
+
+
+@pytest.mark.parametrize("task", ["restored_at", "rolled_back_at"])
+@pytest.mark.parametrize("tags", ["nanny-ops", "web"])
+def test_only_the_own_guest_pauses_when_proxmox_sets_it_back(
+    fleet: TestClient, now: datetime, task: str, tags: str
+) -> None:
+    control = fleet.app.state.control
+
+    def is_paused_after_report(minutes: int, **tasks: int) -> bool:
+        at = now + timedelta(minutes=minutes)
+        control.clock = lambda: at
+        guest = {"name": "ops", "lxc_id": "lxc/900", "vmid": 900, "node": "pve1", "status": "running", "tags": tags}
+        report = {"at": stamp(at), "node": "pve1", "lxc": [guest | {"last_tasks": tasks}]}
+        fleet.post("/api/proxmox/inventory", json=report).raise_for_status()
+        return bool(fleet.get("/api/pause").json()["paused"])
+
+    assert not is_paused_after_report(1, **{task: int(now.timestamp()) - 86_400})
+    set_back = {task: int(now.timestamp()) + 100}
+    assert is_paused_after_report(2, **set_back) == (tags == "nanny-ops")
+    fleet.delete("/api/pause").raise_for_status()
+    assert not is_paused_after_report(3, **set_back)
+    events = control.database.read_now(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(TEAM)))
+    told = [event.payload["record"] for event in events if event.kind == fleet_events.OWN_PROBLEM]
+    titles = [problem["title"] for record in told for problem in record["detail"]["problems"]]
+    source = "a backup or snapshot of ops (900) in Proxmox VE"
+    title = f"The control plane was restored to {source}, and all changes are paused"
+    assert titles == ([title] if tags == "nanny-ops" else [])

@@ -54,6 +54,34 @@ def test_a_missing_path_or_bridge_is_named(tmp_path: Path) -> None:
 
 
 @pytest.mark.safeguard
+@pytest.mark.parametrize("node", [HERE, "pve2"])
+@pytest.mark.parametrize(
+    ("setting", "value", "kind", "key"),
+    [
+        ("hostpci10", "mapping=my-one,pcie=1", "pci", "checks"),
+        ("usb0", "usb3=1,mapping=my-one", "usb", "errors"),
+        ("virtiofs0", "my-one,cache=always", "dir", "checks"),
+        ("virtiofs1", "cache=always,dirid=my-one", "dir", "checks"),
+    ],
+)
+def test_a_mapping_that_proxmox_rejects_is_named(node: str, setting: str, value: str, kind: str, key: str) -> None:
+    def missing(*rows: dict[str, object]) -> str:
+        def get(path: str, **parameters: str) -> object:
+            if path == "cluster/status":
+                return [{"type": "node", "name": "pve2", "local": 1}]
+            assert (path, parameters) == (f"cluster/mapping/{kind}", {"check-node": "pve2"})
+            return [{"id": "other", key: []}, *rows]
+
+        return start_needs.missing(Mock(get=get), Guest(node, "qemu", 101), {setting: value, "usb9": "host=1-2"})
+
+    named = f"the resource of the mapping my-one ({setting})"
+    assert missing({"id": "my-one", key: []}) == ""
+    assert missing({"id": "my-one", key: [{"severity": "error", "message": "Invalid configuration"}]}) == named
+    assert missing({"id": "my-one", key: [{"severity": "warning", "message": "No mapping for node pve2."}]}) == named
+    assert missing() == named
+
+
+@pytest.mark.safeguard
 def test_a_missing_path_is_found_after_one_that_exists(tmp_path: Path) -> None:
     conf = {"mp0": f"{tmp_path},mp=/a", "mp1": f"{tmp_path}/gone,mp=/b"}
     assert start_needs.missing(Mock(), GUEST, conf) == f"{tmp_path}/gone (mp1)"
