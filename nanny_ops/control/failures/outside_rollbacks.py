@@ -50,16 +50,18 @@ def outside_rollbacks_of_teams(tx: Tx, teams: Collection[str]) -> dict[TargetId,
     return {place: msgspec.convert(some, list[OutsideRollback]) for place, some in stored.items()}
 
 
-def record(tx: Tx, place: TargetId, patch_id: str) -> None:
-    """Record the rollback that has undone a patch, if Proxmox VE has listed one; else it was a downgrade by hand."""
+def record(tx: Tx, place: TargetId, patch_id: str) -> OutsideRollback | None:
+    """Record and return the new rollback that has undone a patch; None if Proxmox VE has listed none."""
     status, patch = patch_status_store.find(tx, *place), order_store.find(tx, patch_id)
     vmid = target_key.parse(place.key).vmid
     guest = proxmox_store.known_guest(tx, place.scope, int(vmid)) if vmid else None
     if status is None or patch is None or guest is None or guest.set_back_at is None:
-        return
+        return None
     at = min(from_seconds((guest.signs or {}).get("since", 0)), guest.set_back_at)
     since, earlier = patch.started_at or patch.created_at, outside_rollbacks_of(status)
     # Proxmox VE also lists the rollback of a failed patch.
-    if at > max(since, failure_history.of(status).broken_at, *(one.at for one in earlier)):
-        kept = [*earlier, OutsideRollback(at=at, patch_id=patch_id, since=since)][-MAX_KEPT:]
-        patch_status_store.put(tx, replace(status, body={**status.body, KEY: msgspec.to_builtins(kept)}))
+    if at <= max(since, failure_history.of(status).broken_at, *(one.at for one in earlier)):
+        return None
+    kept = [*earlier, OutsideRollback(at=at, patch_id=patch_id, since=since)][-MAX_KEPT:]
+    patch_status_store.put(tx, replace(status, body={**status.body, KEY: msgspec.to_builtins(kept)}))
+    return kept[-1]

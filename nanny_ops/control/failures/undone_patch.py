@@ -17,6 +17,7 @@ import msgspec
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.failures import failure_history, outside_rollbacks
+from nanny_ops.control.failures.outside_rollbacks import OutsideRollback
 from nanny_ops.control.fleet.installed import RECENT_PATCHES
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import UNDONE_PATCHES, PatchStatus
@@ -109,6 +110,7 @@ def notice_undone_patches(tx: Tx, order: StoredOrder, now: datetime) -> None:
     # An updater that tells no version installs "the next" each time, which is no sign that the last one is gone.
     unasked = {version for version in unasked if version[1] != updater.UNKNOWN_VERSION}
     undone: list[PackageChange] = []
+    rollback = None
     for number, patch in enumerate(patches):
         # A result that comes late has seen the target before that patch, and its own health check may yet fail it.
         is_later = patch.ended_at <= (order.started_at or now) and spec.verifies != patch.order_id
@@ -118,12 +120,12 @@ def notice_undone_patches(tx: Tx, order: StoredOrder, now: datetime) -> None:
             undone += gone
             if gone:
                 _mark_undone(tx, order, [patch])
-                outside_rollbacks.record(tx, status_update.place(tx, order), patch.order_id)
+                rollback = rollback or outside_rollbacks.record(tx, status_update.place(tx, order), patch.order_id)
     if installed and not spec.script_id:  # the list of an own script need not have real versions
         patches.append(RecentPatch(order.id, order.finished_at or now, sorted(installed & pending)))
     _store(tx, order, patches)
-    _hold(tx, order, [one for one in undone if (one.name, one.version) not in installed], now)
-    _announce(tx, order, [one for one in undone if (one.name, one.version) in installed], now, is_held=False)
+    _hold(tx, order, [one for one in undone if (one.name, one.version) not in installed], now, rollback)
+    _announce(tx, order, [one for one in undone if (one.name, one.version) in installed], now, rollback, is_held=False)
 
 
 def hold_rolled_back_versions(tx: Tx, rollback: StoredOrder, snapshot_at: datetime, now: datetime) -> None:
@@ -185,13 +187,23 @@ def _mark_undone(tx: Tx, order: StoredOrder, patches: Sequence[RecentPatch]) -> 
         patch_status_store.put(tx, replace(status, body={**status.body, UNDONE_PATCHES: ids[-MAX_PATCHES:]}))
 
 
-def _hold(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now: datetime) -> None:
+def _hold(
+    tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now: datetime, outside: OutsideRollback | None = None
+) -> None:
     if changes:
         failure_history.record_undone(tx, order, _versions(changes), now)
-        _announce(tx, order, changes, now, is_held=True)
+        _announce(tx, order, changes, now, outside, is_held=True)
 
 
-def _announce(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now: datetime, *, is_held: bool) -> None:
+def _announce(
+    tx: Tx,
+    order: StoredOrder,
+    changes: Sequence[PackageChange],
+    now: datetime,
+    outside: OutsideRollback | None,
+    *,
+    is_held: bool,
+) -> None:
     if not changes:
         return
     scope, _ = status_update.place(tx, order)
@@ -206,6 +218,7 @@ def _announce(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now:
         "security": fixes[:NAMED],
         "guest": status_update.guest_in_command(tx, order),
         **({"rollback_id": order.id} if order.kind == "rollback" else {}),
+        **({"outside_rollback": msgspec.to_builtins(outside)} if outside else {}),
     }
     names = proxmox_store.cluster_names(tx, {scope})
     where = fleet_events.Place(order.team_id, scope, scope if names else None, names.get(scope, ""))

@@ -1,8 +1,9 @@
 """Orders that pin the holds of admins, and remove the pins that have ended; neither waits for a patch."""
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime, timedelta
+from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import capability, policies
@@ -17,7 +18,7 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.guests import naming
 from nanny_ops.control.holds import hold_pins, pinning
 from nanny_ops.control.holds.store import hold_store, pin_store
-from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store import open_order_store
@@ -49,6 +50,10 @@ class UnpinSpec:
     keep: list[str]
     #: The names and patterns to pin.
     holds: list[str] = field(default_factory=list)
+    #: Those of them that were not pinned when it was placed.
+    missing: list[str] = field(default_factory=list)
+    #: Whether it repeats an automatic order that has failed.
+    is_repeated: bool = False
     timeout_seconds: int = TIMEOUT_SECONDS
 
 
@@ -71,8 +76,10 @@ class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
         place = TargetId(agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
         keep = pinning.held(tx, agent.team_id, place)
         holds = hold_pins.wanted_at(tx, agent, target.guest, place, now)
-        spec = {"keep": keep, "holds": holds, "timeout_seconds": TIMEOUT_SECONDS}
-        return Draft(target=target.name, vmid=target.vmid, spec=spec)
+        missing = [name for name in holds if not pinning.at(tx, place).holds.get(name)]
+        return Draft(
+            target=target.name, vmid=target.vmid, spec=asdict(UnpinSpec(keep=keep, holds=holds, missing=missing))
+        )
 
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
         """Check the agent and its policy. Raises Conflict."""
@@ -104,8 +111,18 @@ class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
             pinning.store(tx, place, remaining)
 
     def is_quiet(self, order: StoredOrder) -> bool:
-        """Send no message about an automatic order; the run report lists the security updates that stay pinned."""
-        return order.created_by == AUTHOR
+        """Send a message about an automatic order only for the first failure to pin a hold.
+
+        The run report lists the security updates that a failed removal leaves pinned.
+        """
+        return order.created_by == AUTHOR and (not _not_pinned(order) or order.request_as(UnpinSpec).is_repeated)
+
+    def end_detail(self, order: StoredOrder) -> dict[str, Any]:
+        """Add the consequence of a failure to its reason."""
+        if not (names := _not_pinned(order)):
+            return {}
+        risk = f"Updates outside nanny-ops, such as unattended-upgrades, can still install {first_of(names, NAMED)}."
+        return {"reason": f"{order.reason} {risk} nanny-ops tries again later.".strip()}
 
 
 KIND = UnpinKind()
@@ -175,6 +192,11 @@ def unpin_after_exclusion(tx: Tx, guest: Guest, now: datetime) -> str:
     return " ".join(filter(None, sentences))
 
 
+def _not_pinned(order: StoredOrder) -> list[str]:
+    """Return the holds that an order has failed to pin."""
+    return [] if order.outcome == Outcome.OK else order.request_as(UnpinSpec).missing
+
+
 def _outside_searches(tx: Tx, team_id: str) -> list[hold_pins.Subject]:
     # Each step of a search writes the pins itself, and an update would only delay the next step.
     searched = searches.running(tx, team_id)
@@ -219,13 +241,16 @@ def _place(tx: Tx, target: Candidate, now: datetime) -> StoredOrder | str:
     """Return the new order, or the reason for which it was refused."""
     assert target.agent is not None  # noqa: S101  its absence is an obstacle
     asked = (hold_pins.wanted_at(tx, target.agent, target.guest, target.place, now), target.agent.version)
-    pinning.store(tx, target.place, replace(pinning.at(tx, target.place), removal_at=now, asked=asked))
+    pins = pinning.at(tx, target.place)
+    pinning.store(tx, target.place, replace(pins, removal_at=now, asked=asked))
     person = Person(AUTHOR, AUTHOR, AUTHOR, is_admin=False, roles={target.agent.team_id: "operator"})
     request = UnpinRequest(agent_id=target.agent.id, vmid=target_key.parse(target.target).in_request)
     try:
-        return order_service.place(tx, person, "unpin", request, "", now)[0]
+        order = order_service.draft(tx, person, "unpin", target.agent, request, now)
     except NannyError as error:
         return error.message
+    is_repeated = pins.removal_at is not None and pins.asked == asked
+    return lifecycle.create(tx, order.with_request(replace(order.request_as(UnpinSpec), is_repeated=is_repeated)))
 
 
 def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:

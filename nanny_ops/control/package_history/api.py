@@ -6,6 +6,7 @@ from fastapi import Depends, Query
 from fastapi.responses import StreamingResponse
 
 from nanny_ops.control.http.caller import AsPerson
+from nanny_ops.control.http.known_filters import KNOWN_FILTERS
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.package_history import export as history_export
@@ -16,7 +17,7 @@ from nanny_ops.control.state import Control
 from nanny_ops.protocol.operation import Outcome, parse_vmid
 from nanny_ops.protocol.package_history import PackageHistoryRow
 
-router = Router(prefix="/api/package-history", tags=["patches"])
+router = Router(prefix="/api/package-history", tags=["patches"], dependencies=[KNOWN_FILTERS])
 CSV: dict[int | str, dict[str, Any]] = {
     200: {"content": {"text/csv": {"schema": {"type": "string"}}}, "description": "One line per change"}
 }

@@ -43,6 +43,7 @@ _WAITS = "no further patch of this run or its schedule starts until you resume o
 #: The states of a run or its parent that need attention.
 STOPS = {
     "missed": Stop("missed", "bad", "the schedule runs again in its next window", (_RUN_NOW,)),
+    "skipped": Stop("skipped", "warn", "the run is not repeated before the next window", (_RUN_NOW,)),
     "lost": Stop("", "warn", actions=(_SEE_RESULTS,)),
     "blocked": Stop("blocked", "bad", "no patch starts until you resume or abort the earlier {kind}", _RESUME),
     "failed": Stop("failed", "bad", actions=("fix the cause of the failure",)),

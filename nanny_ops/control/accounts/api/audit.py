@@ -9,13 +9,14 @@ from fastapi.responses import StreamingResponse
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.http.caller import AsPerson
+from nanny_ops.control.http.known_filters import KNOWN_FILTERS
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.views.audit import AuditEntry
 
-router = Router(prefix="/api/audit", tags=["audit"])
+router = Router(prefix="/api/audit", tags=["audit"], dependencies=[KNOWN_FILTERS])
 ADMINS: dict[int | str, dict[str, Any]] = {403: {"description": "Needs the role admin"}}
 LINES: dict[int | str, dict[str, Any]] = {
     **ADMINS,

@@ -12,6 +12,7 @@ from prometheus_client import CONTENT_TYPE_LATEST
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import metrics as cve_metrics
 from nanny_ops.control.http.caller import AsPerson
+from nanny_ops.control.http.known_filters import KNOWN_FILTERS
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.reports import cve_file, cve_report, period
 from nanny_ops.control.state import Control, State
@@ -50,7 +51,7 @@ Wanted = Annotated[ReportQuery, Depends()]
 Form = Annotated[Format, Query(alias="format", description="The printable page and CSV are files for auditors.")]
 
 
-@router.get("/cve-report", response_model=CveReport, responses=REPORT)
+@router.get("/cve-report", response_model=CveReport, responses=REPORT, dependencies=[KNOWN_FILTERS])
 async def get_cve_report(person: AsPerson, control: Control, wanted: Wanted, form: Form = "json") -> Response:
     """Report the holes of a period: when each was seen, due, installed and effective, and what is not known."""
     report = await read(person, control, wanted)

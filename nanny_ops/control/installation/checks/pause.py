@@ -1,4 +1,4 @@
-"""A pause, during which no run sends a report that could tell of it."""
+"""A pause, of which the reports tell only once it has cost a run."""
 
 from collections.abc import Iterator
 from datetime import datetime, timedelta

@@ -3,23 +3,25 @@
 from collections.abc import Mapping
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failures import held_versions
-from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.failures.interface import OutsideRollback
 from nanny_ops.control.holds.interface import describe_pinned_fixes, pinned_fixes_of_team
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.notifications.texts import text
 from nanny_ops.control.notifications.texts.text import Text
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.snapshots.rollback import DONE, DOUBTFUL, UNCHECKED, RollbackSpec
+from nanny_ops.control.snapshots.rollback import DONE, DOUBTFUL, UNCHECKED, RollbackSpec, discarded
 from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol import data_loss, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.judge import OrderFacts
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.result_record import ResultRecord
-from nanny_ops.protocol.text import local_times, phrases
+from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.plural import counted, with_rest
 
 _UNDONE_ELSEWHERE = "a rollback, a restore or a downgrade outside nanny-ops removed updates that a patch had installed"
@@ -30,7 +32,8 @@ def of_task(tx: Tx, order: StoredOrder, general: ResultRecord) -> ResultRecord:
     """Return the result of a rollback with its data loss; ``general`` has its reason, and the remedy for a failure."""
     if order.outcome in DOUBTFUL:
         headline = "rollback failed" if order.outcome == Outcome.ROLLBACK_FAILED else None
-        return result_record.merged(general.replacing(headline, data_loss=data_loss.UNCERTAIN), _kept(order))
+        kept = data_loss.kept(OrderFacts.of(order).kept_states)
+        return result_record.merged(general.replacing(headline, data_loss=data_loss.UNCERTAIN), kept)
     if order.outcome not in DONE:
         return general
     done = _rolled_back(tx, order)
@@ -45,6 +48,9 @@ def of_undone_updates(tx: Tx, team_id: str, record: Record) -> Text:
     updates, packages = counted(detail["count"], "update"), with_rest(detail["packages"], detail["count"])
     if (order := order_store.find(tx, detail.get("rollback_id", ""))) is not None:
         result = _rolled_back(tx, order)
+    elif outside := detail.get("outside_rollback"):
+        loss = msgspec.convert(outside, OutsideRollback).data_loss
+        result = data_loss.with_action(result_record.of("rolled back or restored in Proxmox VE", data_loss=loss))
     else:
         result = result_record.of(
             "rolled back or downgraded by hand", status=_UNDONE_ELSEWHERE, data_loss=_UNKNOWN_DATA_LOSS
@@ -63,24 +69,15 @@ def of_undone_updates(tx: Tx, team_id: str, record: Record) -> Text:
 
 
 def _rolled_back(tx: Tx, order: StoredOrder) -> ResultRecord:
-    """Return the facts of a finished rollback. The node reports no time, so the period lasts until the task ended."""
-    snapshot, scope = order.request_as(RollbackSpec).snapshot, status_update.place(tx, order)[0]
-    row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", snapshot)
-    start, end = row and (row.made_at or row.created_at), order.finished_at
-    period = local_times.period(start, end) if start and end and start <= end else "since the snapshot"
-    loss = f"changes made {period} were discarded"
+    """Return the facts of a finished rollback."""
+    snapshot, loss = order.request_as(RollbackSpec).snapshot, discarded(tx, order)
     record = result_record.of(
-        f"rolled back{'' if order.parent_id else ' by hand'}; {loss}",
+        f"rolled back{'' if order.parent_id else ' by hand'}; {loss.values('data_loss')[0]}",
         status=[f"restored to the snapshot {snapshot}", phrases.value(UNCHECKED)],
         repair=None if order.parent_id else "no downgrade was tried, because the rollback was requested",
-        data_loss=loss,
         action=Advice.of("to look for failures, run ", Action.INVESTIGATE(status_update.guest_in_command(tx, order))),
     )
-    return data_loss.with_action(result_record.merged(record, _kept(order)))
-
-
-def _kept(order: StoredOrder) -> ResultRecord:
-    return data_loss.kept(OrderFacts.of(order).kept_states)
+    return data_loss.with_action(result_record.merged(record, loss))
 
 
 def _holds(record: Record, detail: Mapping[str, Any]) -> ResultRecord:

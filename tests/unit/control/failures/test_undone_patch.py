@@ -169,3 +169,14 @@ def test_the_report_says_that_a_patched_guest_has_updates_left(database: Databas
     fleet.run(6 * HOUR)
     assert fleet.pending()["wiki"] == ["app"]
     assert "Pending:    updates that this run did not install" in as_text(fleet.last_report().summary, "")
+
+
+def test_the_message_about_a_rollback_that_proxmox_ve_has_listed_has_the_discarded_period(fleet: PackagedFleet) -> None:
+    go_back(fleet, *BOTH)
+    fleet.report("wiki", set_back_at=fleet.now, signs={"since": int(fleet.now.timestamp())})
+    fleet.run(60)
+    fleet.check()
+    (warning,) = warnings(fleet)
+    assert warning.startswith("wiki: rolled back or restored in Proxmox VE; 2 updates held")
+    assert "were discarded by a rollback or restore in Proxmox VE" in warning
+    assert "unknown" not in warning

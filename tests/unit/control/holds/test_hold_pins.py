@@ -12,7 +12,7 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.holds import hold_admin
+from nanny_ops.control.holds import hold_admin, unpin
 from nanny_ops.control.holds.store import pin_store
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.agents.policy import PolicyReport
@@ -20,7 +20,7 @@ from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
-from tests.unit.control.holds.test_unpin import pins_after_sweep
+from tests.unit.control.holds.test_unpin import messages, pins_after_sweep
 from tests.unit.control.schedules.site import DAY
 
 pytestmark = pytest.mark.safeguard
@@ -111,3 +111,15 @@ def test_a_pin_that_a_check_finds_missing_is_written_again(sim: PackagedFleet) -
     sim.check()
     assert binds(sim, key) == PENDING
     assert swept(sim) == [CART, {}]
+
+
+def test_the_first_failure_to_pin_a_hold_is_announced_with_its_consequence(sim: PackagedFleet) -> None:
+    add(sim, scope="group", tag="web")
+    for _ in range(2):
+        sim.run(0)
+        assert len(sim.database.write_now(lambda tx: unpin.sweep(tx, sim.now))) == 1
+        sim.silent.update({"pve1", "pve2"})
+        sim.run(unpin.RETRY_AFTER.total_seconds())
+        sim.silent.clear()
+    assert swept(sim) == [CART, {}]
+    assert messages(sim, "unpin.ended").count("unattended-upgrades, can still install cart") == 1
