@@ -3,13 +3,13 @@
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from functools import cache
 from typing import Any, TypeVar
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 from starlette.datastructures import FormData
 
 from nanny_ops.control.http.problem import from_validation
+from nanny_ops.control.http.request_body import validator
 from nanny_ops.errors import BadRequest, NannyError
 from nanny_ops.protocol.action import Advice
 
@@ -37,12 +37,10 @@ PROBLEMS = {
 
 def parse(record: type[T], values: Mapping[str, Any]) -> T:
     """Build a record with the checks of the API. Raises ValidationFailed."""
-    kind: type = record
     try:
-        parsed: T = _adapter(kind).validate_python(values)
+        return validator(record).validate_python(values)
     except ValidationError as error:
         raise refusal(error.errors()) from None
-    return parsed
 
 
 def refusal(errors: Iterable[Mapping[str, Any]]) -> BadRequest:
@@ -54,11 +52,6 @@ def _problem(item: Mapping[str, Any]) -> str:
     if item["type"] in PROBLEMS:
         return PROBLEMS[item["type"]].format_map(item.get("ctx", {}))
     return str(item["ctx"]["error"] if item["type"] == "value_error" else item["msg"])
-
-
-@cache
-def _adapter(record: type) -> TypeAdapter[Any]:
-    return TypeAdapter(record)
 
 
 @dataclass

@@ -6,8 +6,9 @@ from typing import Any
 
 from fastapi import FastAPI
 from fastapi.openapi.utils import get_openapi
+from fastapi.routing import APIRoute
 
-from nanny_ops.control.http import generated_clients, named_guest
+from nanny_ops.control.http import generated_clients, named_guest, request_body
 from nanny_ops.control.http.problem import FLAT
 
 #: Paths that need no token.
@@ -56,6 +57,9 @@ def install(app: FastAPI, defaults: generated_clients.Defaults) -> None:
 
     def openapi() -> dict[str, Any]:
         if app.openapi_schema is None:
+            for route in app.routes:
+                if isinstance(route, APIRoute) and (record := request_body.RECORDS.get(route.endpoint)):
+                    route.openapi_extra = record.documented()
             document = get_openapi(title=app.title, version=app.version, summary=app.summary, routes=app.routes)
             app.openapi_schema = complete(document, defaults)
         return app.openapi_schema

@@ -1,6 +1,8 @@
 """Bodies: read within a limit, and validated against a wire record so that no field is dropped."""
 
 import asyncio
+from collections.abc import Callable
+from functools import cache
 from typing import Any, Generic, TypeVar, cast
 
 from fastapi import Request
@@ -14,23 +16,40 @@ from nanny_ops.control.http.problem import from_error, invalid_json
 from nanny_ops.errors import BadRequest, BodyLate, TooLarge, UnknownAction, ValidationFailed
 
 T = TypeVar("T")
+Endpoint = TypeVar("Endpoint", bound=Callable[..., Any])
 URL_ENCODED = "application/x-www-form-urlencoded"
+#: The endpoints that read their body themselves, each with its record.
+RECORDS: dict[Callable[..., Any], "Record[Any]"] = {}
+
+
+def validator(kind: type[T], *, finite: bool = False) -> TypeAdapter[T]:
+    """Return the validator of a record; ``finite`` refuses NaN and infinity.
+
+    It is built at its first use, since a large one takes 40 ms, and many are never needed.
+    """
+    return _validator(cast("type", kind), finite)
+
+
+@cache
+def _validator(kind: type, finite: bool) -> TypeAdapter[Any]:
+    if finite:
+        kind = checked(kind, config=ConfigDict(allow_inf_nan=False), frozen=True, kw_only=True)
+    return TypeAdapter(kind)
 
 
 class Record(Generic[T]):
     """The validator of one wire record. ``strict`` rejects values that would need conversion."""
 
     def __init__(self, kind: type[T], example: dict[str, Any], *, strict: bool = False) -> None:
-        """Prepare the validator once."""
-        finite = cast("type[T]", checked(kind, config=ConfigDict(allow_inf_nan=False), frozen=True, kw_only=True))
-        self._adapter: TypeAdapter[T] = TypeAdapter(finite)
+        """Keep the record, and an example for the OpenAPI document."""
+        self._kind = kind
         self._strict = strict
         self._example = example
 
     def parse(self, raw: bytes) -> T:
         """Check a body. Raises BadRequest, or ValidationFailed that names the field."""
         try:
-            found = self._adapter.validate_json(raw, strict=self._strict)
+            found = validator(self._kind, finite=True).validate_json(raw, strict=self._strict)
         except ValidationError as error:
             refuse_actions(raw)
             raise from_error(error) from None
@@ -54,9 +73,14 @@ class Record(Generic[T]):
             raise BadRequest("A number in the body is too large.")
         return known, decoded
 
+    def is_body_of(self, endpoint: Endpoint) -> Endpoint:
+        """Decorate an endpoint that parses this record, so that the OpenAPI document describes its body."""
+        RECORDS[endpoint] = self
+        return endpoint
+
     def documented(self) -> dict[str, Any]:
         """Return the OpenAPI description of the body."""
-        schema = self._adapter.json_schema()
+        schema = validator(self._kind, finite=True).json_schema()
         plain = _inlined({key: value for key, value in schema.items() if key != "$defs"}, schema.get("$defs", {}))
         content = {"application/json": {"schema": plain, "example": self._example}}
         return {"requestBody": {"required": True, "content": content}}

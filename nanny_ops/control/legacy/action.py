@@ -6,12 +6,11 @@ Each action does what a route of the API does, and fails with messages that thes
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, TypeVar, cast
+from typing import Any, TypeVar
 
 from fastapi import Request, Response
 from fastapi.responses import JSONResponse
-from pydantic import ConfigDict, TypeAdapter, ValidationError
-from pydantic.dataclasses import dataclass as checked
+from pydantic import ValidationError
 from pydantic_core import from_json
 
 from nanny_ops.control.agents import agent_service
@@ -24,6 +23,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.http.caller import host_agent, peer_of, person
 from nanny_ops.control.http.problem import flat, from_validation
+from nanny_ops.control.http.request_body import validator
 from nanny_ops.control.legacy.metrics import LegacyMetrics, to_reading
 from nanny_ops.control.state import Take, set_dialect, state_of
 from nanny_ops.errors import (
@@ -250,14 +250,8 @@ def to_status(agent: Agent, now: datetime) -> dict[str, Any]:
 def _read(kind: type[T], body: Json) -> T:
     """Validate the body against a record. Raises BadRequest that names the field."""
     try:
-        return cast("T", _ADAPTERS[kind].validate_python(body))
+        return validator(kind, finite=True).validate_python(body)
     except ValidationError as error:
         raise from_validation(
             list(error.errors(include_url=False, include_input=False, include_context=False))
         ) from None
-
-
-_ADAPTERS: dict[Any, TypeAdapter[Any]] = {
-    kind: TypeAdapter(checked(kind, config=ConfigDict(allow_inf_nan=False), frozen=True, kw_only=True))
-    for kind in (DeviceAuthStart, Authorize, Register, RegisterWithToken, Refresh, LegacyMetrics)
-}

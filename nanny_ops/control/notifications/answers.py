@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 
 Answers = Mapping[str, int]
+#: Seconds for the answer to the content. A server may filter the mail first, and delivers it even if nobody waits.
+DATA_TIMEOUT = 120
 _TEMPORARY, _PERMANENT = 400, 500
 
 

@@ -14,8 +14,8 @@ from datetime import datetime
 from functools import partial
 from typing import Any
 
-from nanny_ops.control.notifications import monitor, smtp, webhook_body
-from nanny_ops.control.notifications.answers import Answers
+from nanny_ops.control.notifications import monitor, webhook_body
+from nanny_ops.control.notifications.answers import DATA_TIMEOUT, Answers
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.support import outbound
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
@@ -24,7 +24,7 @@ from nanny_ops.protocol.notification import HEARTBEAT
 
 SECRET_PREFIX = "whsec_"  # noqa: S105  not a secret itself
 #: Seconds for one message, and how many a control plane sends at once; Apprise takes about 60 MB for each.
-DEADLINE, PARALLEL = 25 + smtp.DATA_TIMEOUT, 4
+DEADLINE, PARALLEL = 25 + DATA_TIMEOUT, 4
 _PROCESSES = ThreadPoolExecutor(PARALLEL, thread_name_prefix="apprise")
 #: Hosts whose webhooks take only their own format; Apprise recognizes their https URLs.
 CHAT_ORIGINS = frozenset(

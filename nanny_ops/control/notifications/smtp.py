@@ -15,13 +15,11 @@ from email.utils import formataddr, formatdate
 from typing import Any
 
 from nanny_ops.control.notifications import answers as mail_answers
-from nanny_ops.control.notifications.answers import Answers
+from nanny_ops.control.notifications.answers import DATA_TIMEOUT, Answers
 from nanny_ops.errors import ServiceFailed
 
 #: Seconds for the connection and for each answer of the server, and for its answer to QUIT, which changes nothing.
 TIMEOUT, QUIT_TIMEOUT = 15, 1
-#: Seconds for the answer to the content. A server may filter the mail first, and delivers it even if nobody waits.
-DATA_TIMEOUT = 120
 OK, CLOSING, NEEDS_LOGIN, BAD_ADDRESS = 250, 421, 530, 553
 _UNTRUSTED = (
     "has a certificate that is untrusted, expired or for another name. Use the server name in the certificate. "

@@ -17,6 +17,7 @@ from nanny_ops.lab.pve.conf import ConfTree
 from nanny_ops.lab.pve.ha_manager import ROUND, Manager
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.server import Request
+from nanny_ops.lab.pve.shape.guest import guest_resource
 from nanny_ops.lab.pve.state import identity
 from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.lab.pve.state.cluster import Cluster
@@ -333,9 +334,16 @@ class Client:
             process.guest_list = None
         if process is None or (method, path, parameters) != _LIST_GUESTS:
             return self._send(method, path, parameters)
+        if self.cluster.scenario.is_large:
+            return self._guests_of_node()
         if process.guest_list is None:  # a job asks before each step, and the answer grows with the cluster
             process.guest_list = self._send(method, path, parameters)
         return process.guest_list
+
+    def _guests_of_node(self) -> list[dict[str, Any]]:
+        state = self.cluster.state
+        here = state.list_guests(node=self.node)
+        return [guest_resource(one, state.power.read(one), state.release, state.nodes[self.node]) for one in here]
 
     def _send(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
         headers = {"authorization": f"PVEAPIToken={ADMIN}=secret"}

@@ -46,4 +46,5 @@ def draw_fleet(seed: int, size: int, *, is_shared: bool = False) -> Scenario:
         harms={plan.name: _HARMS[number % len(_HARMS)] for number, plan in enumerate(harmed)},
         days=(Day((Act(Verb.AWAIT_CHECKS),)),),
         patch_seconds=PATCH_SECONDS,
+        is_large=True,
     )

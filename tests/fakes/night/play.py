@@ -105,7 +105,7 @@ class Night:
         self.nodes: dict[str, Node] = {}
         self.faults = Faults(self.cluster, self.plane, self.nodes)
         self.admin = Admin(self.cluster, self.plane)
-        self.writers = Writers(self.cluster.guests)
+        self.writers = Writers(self.cluster.guests, pause=15 if scenario.is_large else 1)
         self.costs: dict[str, Cost] = {}
         self.nights = 0
         self.findings: list[Finding] = []

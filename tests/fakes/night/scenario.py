@@ -118,6 +118,8 @@ class Scenario:
     plans: tuple[GuestPlan, ...] = field(default=GUESTS, repr=False)
     #: Seconds for which a script that installs runs at least.
     patch_seconds: float = 0.0
+    #: Saves the CPU time that a cluster without migrations and HA would spend on its clients and its lists of guests.
+    is_large: bool = False
     #: The settings of the control plane that the admin has changed.
     settings: dict[str, int] = field(default_factory=dict, repr=False)
 

@@ -16,16 +16,18 @@ class Writers:
     """Writes to all guests while the product runs."""
 
     guests: Mapping[int, Inside]
+    #: Seconds between two records.
+    pause: int = 1
     _number: int = 0
 
     async def write(self) -> None:
         while True:
-            await asyncio.sleep(1)
+            await asyncio.sleep(self.pause)
             self._number += 1
             record, is_for_service = 1 << self._number, self._number % 2 == 0
             for guest in self.guests.values():
                 works = guest.lets_clients_in and not guest.has_lost_port_by_patch
-                guest.down_seconds += not works
+                guest.down_seconds += 0 if works else self.pause
                 if works if is_for_service else guest.is_booted and guest.has_network:
                     guest.acknowledged |= record
                     guest.disk.records |= record

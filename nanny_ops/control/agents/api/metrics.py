@@ -70,7 +70,8 @@ UNKNOWN: dict[int | str, dict[str, Any]] = {404: {"description": "No such agent 
 Instant = Annotated[str | None, Query(max_length=64, description="ISO 8601", examples=["2026-01-31T02:00:00Z"])]
 
 
-@router.post("/api/agent", responses={**FLAT, **REFUSALS}, response_class=Response, openapi_extra=READING.documented())
+@router.post("/api/agent", responses={**FLAT, **REFUSALS}, response_class=Response)
+@READING.is_body_of
 async def ingest_metrics(request: Request, control: Control) -> Response:
     """Store one reading of a host. The response is sent after the commit; a repeated timestamp is stored once.
 

@@ -59,7 +59,8 @@ REFUSALS: dict[int | str, dict[str, Any]] = {
 }
 
 
-@router.post("/inventory", responses=REFUSALS, openapi_extra=REPORT.documented())
+@router.post("/inventory", responses=REFUSALS)
+@REPORT.is_body_of
 async def report_inventory(request: Request, agent: AsAgent, control: Control) -> InventoryAnswer:
     """Store a reading of Proxmox VE or a part of one; the response says what to include in the next report.
 

@@ -45,7 +45,8 @@ REFUSALS: dict[int | str, dict[str, Any]] = {
 }
 
 
-@router.post("/cluster", responses=REFUSALS, openapi_extra=CLUSTER.documented())
+@router.post("/cluster", responses=REFUSALS)
+@CLUSTER.is_body_of
 async def report_cluster(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of its cluster; guests that are missing in ``guests`` are marked as gone."""
     report, body = CLUSTER.parse_open(control.legacy.rename_fields("cluster", await request.body()))
@@ -54,7 +55,8 @@ async def report_cluster(request: Request, agent: AsAgent, control: Control) -> 
     return Accepted(message=f"Cluster {report.cluster_name} noted")
 
 
-@router.post("/node", responses=REFUSALS, openapi_extra=NODE.documented())
+@router.post("/node", responses=REFUSALS)
+@NODE.is_body_of
 async def report_node(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a node."""
     report, body = NODE.parse_open(control.legacy.rename_fields("node", await request.body()))
@@ -62,7 +64,8 @@ async def report_node(request: Request, agent: AsAgent, control: Control) -> Acc
     return Accepted(message=f"Node {report.name} noted")
 
 
-@router.post("/lxc", responses=REFUSALS, openapi_extra=LXC.documented())
+@router.post("/lxc", responses=REFUSALS)
+@LXC.is_body_of
 async def report_lxc(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a container."""
     report, body = LXC.parse_open(await request.body())
@@ -71,7 +74,8 @@ async def report_lxc(request: Request, agent: AsAgent, control: Control) -> Acce
     return Accepted(message=f"Container {report.vmid} noted")
 
 
-@router.post("/qemu", responses=REFUSALS, openapi_extra=QEMU.documented())
+@router.post("/qemu", responses=REFUSALS)
+@QEMU.is_body_of
 async def report_qemu(request: Request, agent: AsAgent, control: Control) -> Accepted:
     """Store an agent's report of a virtual machine; disks and nets are additional keys of any number."""
     report, body = QEMU.parse_open(await request.body())

@@ -7,13 +7,14 @@ from typing import Annotated, Any, Literal, TypeVar
 import msgspec
 from fastapi import Body, Path, Query, Response
 from fastapi.responses import JSONResponse
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.caller import AsAgent, AsAnyone, AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.problem import FLAT, from_error
+from nanny_ops.control.http.request_body import validator
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
@@ -38,7 +39,6 @@ from nanny_ops.protocol.operation import Outcome, Status
 
 T = TypeVar("T")
 router = Router(prefix="/api/investigations", tags=["investigations"])
-REQUEST, TURN = TypeAdapter(InvestigationRequest), TypeAdapter(InvestigationTurn)
 #: The model that a completion names if its turn names none; the settings select the actual model.
 DEFAULT_MODEL = "tensorzero::function_name::diagnose_and_heal"
 #: Fields that look as if they named a guest. Other unknown fields are ignored.
@@ -79,13 +79,13 @@ async def create_investigation(
 ) -> Investigation | Response:
     """Start an investigation; with ``investigation_id`` the body is a turn of one that is open."""
     if body.get("investigation_id"):
-        turn = _validate(TURN, body)
+        turn = _validate(InvestigationTurn, body)
         return JSONResponse(asdict(await append_investigation_turn(turn.investigation_id, turn, caller, control)))
     if "messages" in body:
         raise BadRequest("A model turn needs the investigation_id of an open investigation.")
     if misnamed := next((name for name in MISNAMED_FIELDS if body.get(name)), None):
         raise ValidationFailed(f"{misnamed}: name the guest in the field vmid.", field=misnamed)
-    request = investigation_kind.KIND.apply_settings(_validate(REQUEST, body), control.settings)
+    request = investigation_kind.KIND.apply_settings(_validate(InvestigationRequest, body), control.settings)
     if isinstance(caller, HostAgent):
         order = await control.database.write(
             lambda tx: investigation_kind.create_own(tx, caller, request, control.clock())
@@ -188,8 +188,8 @@ async def report_investigation(
     return investigation_kind.KIND.to_response(order)
 
 
-def _validate(adapter: TypeAdapter[T], body: dict[str, Any]) -> T:
+def _validate(record: type[T], body: dict[str, Any]) -> T:
     try:
-        return adapter.validate_python(body)
+        return validator(record).validate_python(body)
     except ValidationError as error:
         raise from_error(error) from None

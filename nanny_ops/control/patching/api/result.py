@@ -2,11 +2,11 @@
 
 import asyncio
 from collections.abc import Mapping
-from functools import cache, partial
+from functools import partial
 from typing import Any
 
 from fastapi import Request
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 from python_multipart.exceptions import FormParserError
 from python_multipart.multipart import MultipartParser, parse_options_header
 from starlette.requests import ClientDisconnect
@@ -17,7 +17,7 @@ from nanny_ops.control.downgrades import automatic
 from nanny_ops.control.http.body_limit import LARGE_REPORT, REPORT
 from nanny_ops.control.http.caller import AsAgent
 from nanny_ops.control.http.problem import FLAT, from_validation
-from nanny_ops.control.http.request_body import check_values
+from nanny_ops.control.http.request_body import check_values, validator
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -138,17 +138,11 @@ async def receive(request: Request, form: "Form", cap: int) -> None:
     form.check_end()
 
 
-@cache
-def _metadata_validator() -> TypeAdapter[ResultMetadata]:
-    """Build the largest validator at the first result, so that the start does not wait for it."""
-    return TypeAdapter(ResultMetadata)
-
-
 def read_metadata(text: bytes) -> ResultMetadata:
     """Check the part ``metadata``. Raises TooLarge, and ValidationFailed that names the field."""
     check_values(text, LARGE_REPORT.values)
     try:
-        return _metadata_validator().validate_json(text)
+        return validator(ResultMetadata).validate_json(text)
     except ValidationError as error:
         errors = error.errors(include_url=False, include_input=False, include_context=False)
         if errors[0]["type"] == "json_invalid":

@@ -9,7 +9,7 @@ from typing import Annotated, Any, ClassVar, NamedTuple
 
 from annotated_types import Ge, Le, MaxLen
 from fastapi import Body, Depends, Query, Request, Response
-from pydantic import StrictBool, TypeAdapter, model_validator
+from pydantic import StrictBool, model_validator
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
@@ -18,6 +18,7 @@ from nanny_ops.control.http import agent_query
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.request_body import validator
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.http.sent_body import Sent
 from nanny_ops.control.notifications import store as notification_store
@@ -127,7 +128,6 @@ class Pause(SchedulePause):
 
 
 Definition = Annotated[ScheduleDefinition, Body(openapi_examples=EXAMPLES)]
-_DEFINITION = TypeAdapter(ScheduleDefinition)
 
 
 async def subscriber(request: Request) -> Person:
@@ -293,7 +293,7 @@ def _with_stored(tx: Tx, person: Person, key: str, sent: dict[str, Any]) -> Sche
     stored = schedule_service.visible(tx, person, key)
     own = occurrence.load(tx, stored.window_id).window if own_window.find(tx, stored) else None
     whole = omitted.completed(sent, stored.definition, own)
-    body = _DEFINITION.validate_python(whole)
+    body = validator(ScheduleDefinition).validate_python(whole)
     # The validation has added the health check to a list of probes that is to stay as it is.
     return replace(body, policy=replace(body.policy, probes=body.policy.probes[: len(whole["policy"]["probes"])]))
 
