@@ -217,8 +217,9 @@ async def _announce_regressions(ticker: Ticker) -> None:
 
 
 async def _check_regressions(ticker: Ticker) -> None:
-    find_due = partial(find_due_regression_checks, now=ticker.clock(), is_scheduled=bool(ticker.settings.survey_hours))
-    for due in await ticker.database.read(find_due):
+    if not ticker.settings.survey_hours:
+        return
+    for due in await ticker.database.read(partial(find_due_regression_checks, now=ticker.clock())):
         await ticker.database.write_background(partial(place_regression_check, due=due, now=ticker.clock()))
 
 

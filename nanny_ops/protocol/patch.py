@@ -1,7 +1,7 @@
 """Patch orders, their results, and patch scripts."""
 
 from dataclasses import dataclass, field
-from typing import Annotated, Any, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
@@ -361,6 +361,3 @@ def script_argv(record: PatchRecord, extra: list[str]) -> list[str]:
     if record.fixes:
         argv.append("--fixes=" + ",".join(record.fixes))
     return argv + option_argv(record) + (record.limit.argv() if record.limit else []) + extra
-
-
-Record = dict[str, Any]

@@ -359,13 +359,8 @@ class RolloutPlan:
         """Return whether a host is among the targets; its reboot would stop its guests."""
         return any(target.target == "host" for ring in self.rings for target in ring.targets)
 
-    def suspects(self) -> dict[str, str]:
-        """Return the suspects of failed patches that it would install: by package, its name with the version."""
-        found = (item for ring in self.rings for target in ring.targets for item in target.suspects)
-        return {item.name: f"{item.name} {short(item.version)}" for item in found}
-
     def held_suspects(self) -> dict[str, str]:
-        """Return the suspects that it leaves, in the form of :meth:`suspects`; also images and applications."""
+        """Return the suspected packages, images and applications that it leaves: by name, the name and version."""
         versions: dict[str, str] = {}
         for target in (target for ring in self.rings for target in ring.targets):
             versions |= {item.name: item.version for item in target.held_back}

@@ -68,13 +68,13 @@ class SearchRecord:
     stop: str = ""
     detail: str = ""
     held: list[HeldVersion] = field(default_factory=list)
-    #: Whether no later run tests the ``undecided`` versions. Before 0.9.0, only the stop ``given_up`` said that.
+    #: Whether no later run tests the ``undecided`` versions.
     is_final: bool = False
     #: What the first failure has broken, or the loss that has stayed after a rollback, as sentences.
     symptom: list[str] = field(default_factory=list)
     #: The snapshot that leads back to the packages from before the run; empty if nothing was installed.
     snapshot: str = ""
-    #: The log line that explains the symptom, and its service or file. Before 0.9.0, ``symptom`` included that line.
+    #: The log line that explains the symptom, and its service or file.
     log_line: str = ""
     log_source: str = ""
 

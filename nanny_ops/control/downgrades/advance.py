@@ -15,7 +15,7 @@ from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import StaleService, restored
+from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.verdict import DOWN
 
@@ -57,7 +57,7 @@ class _Course:
 
     def _after_downgrade(self, patch: StoredOrder) -> None:
         progress, verdict = self._progress, patch_verdict.of(patch)
-        report = restored(patch_store.report_of(self._tx, patch.id) or {})
+        report = patch_store.read_report(self._tx, patch.id)
         progress.on_trial = [] if report.rolled_back else report.downgraded
         progress.has_changed |= bool(progress.on_trial)
         progress.needs_reboot, progress.restarted = bool(report.reboot_required), report.restarted

@@ -25,7 +25,7 @@ from nanny_ops.protocol.downgrade_run import SearchStep
 from nanny_ops.protocol.logic import remedy
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.remedies import Remedy
 
 
@@ -33,7 +33,7 @@ def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | Non
     """Place the search that follows a task whose result was just stored; return None if no search follows."""
     if order.vmid is None or order.guest_id is not None or order.spec.mode != "apply":
         return None
-    report = restored(patch_store.report_of(tx, order.id) or {})
+    report = patch_store.read_report(tx, order.id)
     if not _needs_search(order, report) or search_of(tx, order) is not None:
         return None
     patch = order_store.find(tx, report.downgraded[0].patch_id) or order

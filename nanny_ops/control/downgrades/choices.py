@@ -15,7 +15,6 @@ from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.update_status.package_pattern import bare_name
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeChoice
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.regression import ServiceUpdates
 
 #: The services that use a package, each with the place of that package in the service's list; 0 is the closest.
@@ -68,7 +67,7 @@ def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
 def uses(tx: Tx, updates: Sequence[RecentUpdate]) -> list[ServiceUpdates]:
     """Return the packages that each service or job uses, as the patches of these updates reported them."""
     patch_ids = sorted({update.patch_id for update in updates})
-    return [used for one in patch_ids for used in restored(patch_store.report_of(tx, one) or {}).service_updates]
+    return [used for one in patch_ids for used in patch_store.read_report(tx, one).service_updates]
 
 
 def _users(tx: Tx, updates: Sequence[RecentUpdate]) -> defaultdict[str, Users]:

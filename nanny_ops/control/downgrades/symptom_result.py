@@ -14,7 +14,6 @@ from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.logic import silence
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.regression import COUNTED, FAILS, Regression, RegressionCheck
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
@@ -116,7 +115,7 @@ def _is_check(order: StoredOrder) -> bool:
 
 
 def _seen_by(tx: Tx, check: StoredOrder) -> RegressionCheck:
-    return restored(patch_store.report_of(tx, check.id) or {}).regression_check or RegressionCheck()
+    return patch_store.read_report(tx, check.id).regression_check or RegressionCheck()
 
 
 def _find(seen: RegressionCheck, key: str) -> Regression | None:

@@ -16,7 +16,7 @@ from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.logic import health
-from nanny_ops.protocol.patch_report import ProbeResult, restored
+from nanny_ops.protocol.patch_report import ProbeResult
 from nanny_ops.protocol.regression import MAX_ENTRIES, RegressionOrder
 
 #: The keys of the damage that a patch has left, and of the request's own probes; a regression has a key of its own.
@@ -95,7 +95,7 @@ def read(
     tx: Tx, machine: Machine, check: StoredOrder, wanted: Collection[str], changed_at: datetime
 ) -> dict[str, SymptomState]:
     """Return the state of each symptom by a check that has ended, and record a repair that it has shown."""
-    report = restored(patch_store.report_of(tx, check.id) or {})
+    report = patch_store.read_report(tx, check.id)
     if HEALTH in wanted:
         return {HEALTH: _STATES.get(health_of(tx, check).state, "unknown")}
     test = SymptomCheck.read(tx, check)
@@ -112,9 +112,7 @@ def read(
 
 def health_of(tx: Tx, check: StoredOrder) -> health.Health:
     """Return how a check has found its target, compared with the state before the patch that it verifies."""
-    report, patch = (
-        restored(patch_store.report_of(tx, key) or {}) for key in (check.id, check.request_as(PatchSpec).verifies)
-    )
+    report, patch = (patch_store.read_report(tx, key) for key in (check.id, check.request_as(PatchSpec).verifies))
     changes = report.service_changes or ()
     if lost := [one.text for one in changes if one.lost]:  # also a service that runs, and would not start again
         return health.Health("worse", "; ".join(lost))
@@ -123,7 +121,7 @@ def health_of(tx: Tx, check: StoredOrder) -> health.Health:
 
 def was_seen(tx: Tx, check: StoredOrder) -> bool:
     """Return whether a check has compared the services of its target, whatever has become of it afterwards."""
-    return restored(patch_store.report_of(tx, check.id) or {}).watch is not None
+    return patch_store.read_report(tx, check.id).watch is not None
 
 
 def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
@@ -135,7 +133,7 @@ def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
         test = SymptomCheck.read(tx, check)
         lead = [one for one in test.seen.regressions if one.key == next(iter(wanted))]
         return TOO_RARE if test.is_first and any(map(test.is_too_rare, lead)) else ""
-    probes = restored(patch_store.report_of(tx, check.id) or {}).probes
+    probes = patch_store.read_report(tx, check.id).probes
     # After the loss of its baseline, "services" has no result and can still show a repair.
     unread = [one for one in probes if one.healthy is None and one.name != health.SERVICES]
     return f"the probe {unread[0].name} has no result. {unread[0].reason}".strip() if unread else ""
@@ -144,7 +142,7 @@ def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
 def failed_probes(tx: Tx, check: StoredOrder) -> str:
     """Return the failed probes of a check, each with its status or error."""
     found = []
-    for probe in restored(patch_store.report_of(tx, check.id) or {}).probes:
+    for probe in patch_store.read_report(tx, check.id).probes:
         if probe.healthy is False:
             reason = " ".join(probe.reason.split()).removesuffix(".") or "failed"
             is_named = probe.name.partition(" ")[2] in reason and " " in probe.name

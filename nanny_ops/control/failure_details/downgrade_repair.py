@@ -14,7 +14,6 @@ from nanny_ops.protocol import held_text, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.downgrade import ReplacedPackage
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.repair import Repair
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import phrases
@@ -56,7 +55,7 @@ def with_reinstalled(patch: PatchOperation, repair: Repair | None) -> PatchOpera
 def downgraded_packages(tx: Tx, patch: StoredOrder, repair: Repair) -> list[ReplacedPackage]:
     """Return the packages of the updates that stay downgraded."""
     sources = {one.source for one in repair.downgraded}
-    reports = [restored(patch_store.report_of(tx, key) or {}) for key in dict.fromkeys((patch.id, repair.task_id))]
+    reports = [patch_store.read_report(tx, key) for key in dict.fromkeys((patch.id, repair.task_id))]
     updates = [update for report in reports for update in report.downgraded if update.source in sources]
     return [one for update in updates for one in update.updated]
 

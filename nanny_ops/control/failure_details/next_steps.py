@@ -18,7 +18,7 @@ from nanny_ops.control.update_status.store.offered_store import Version
 from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
+from nanny_ops.protocol.patch_report import OVERWRITTEN
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.search import Proof
@@ -166,7 +166,7 @@ def _proven(tx: Tx, patch: StoredOrder) -> dict[Version, Proof]:
 
 def overwritten(tx: Tx, patch: StoredOrder) -> list[str]:
     """Return notes on the owner's changes that a patch has replaced, which may be what broke the target."""
-    cautions = restored(patch_store.report_of(tx, patch.id) or {}).cautions_of(OVERWRITTEN)
+    cautions = patch_store.read_report(tx, patch.id).cautions_of(OVERWRITTEN)
     if not cautions:
         return []
     files = first_of([f"{caution.subject} (of {caution.package})" for caution in cautions], MAX_NAMED)

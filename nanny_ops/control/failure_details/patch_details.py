@@ -19,7 +19,6 @@ from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import health, incomplete
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.verdict import DOWN, NAMED, TargetVerdict
@@ -53,7 +52,7 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
     remedies = rest.actions(patch.target, patch.id, snapshot, is_shown=is_shown, is_upgrade=is_upgrade, guest=named)
     record = result_record.merged(known, told.as_record()).adding(action=remedies)
     if verdict.is_restored or (verdict.search and verdict.search.rollbacks):
-        record = result_record.merged(record, tries_details.intake([_report_of(tx, patch)]))
+        record = result_record.merged(record, tries_details.intake([patch_store.read_report(tx, patch.id)]))
     return told.with_record(record)
 
 
@@ -75,7 +74,7 @@ def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         return []
     lines = ["a later patch followed, so this task need not be repeated"]
     # No later patch brings discarded data back.
-    lines += tries_details.intake([_report_of(tx, patch)]).values("note")
+    lines += tries_details.intake([patch_store.read_report(tx, patch.id)]).values("note")
     tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
     if held := sorted(tried.intersection(own.suspects)):
         lines.append(f"still held: {held_text.describe(held)}")
@@ -99,7 +98,11 @@ def undone_fixes(security: Sequence[str]) -> str:
 
 def after_rollback(tx: Tx, patch: StoredOrder) -> str:
     """Return the Status value of a guest whose verdict says that its rollback has succeeded."""
-    return "healthy after the rollback" if health.was_checked(_report_of(tx, patch)) else "restored to the snapshot"
+    return (
+        "healthy after the rollback"
+        if health.was_checked(patch_store.read_report(tx, patch.id))
+        else "restored to the snapshot"
+    )
 
 
 def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Story:
@@ -150,14 +153,10 @@ def _known_step(
         is_held = own.order_id == patch.id and bool(own.versions.held_suspects)
         if is_held or own.placed_at > patch.created_at or next_steps.goes_on(tx, patch):
             return ResultRecord(), verdict.without(*_SURVIVED)
-    elif verdict.reason(Outcome.PARTIAL) and incomplete.lacks_only_repair(_report_of(tx, patch)):
+    elif verdict.reason(Outcome.PARTIAL) and incomplete.lacks_only_repair(patch_store.read_report(tx, patch.id)):
         step = result_record.of(action=next_steps.repair_action(next_steps.in_command(tx, patch)))
         return step, verdict.without(Outcome.PARTIAL)
     return ResultRecord(), verdict
-
-
-def _report_of(tx: Tx, patch: StoredOrder) -> PatchReport:
-    return restored(patch_store.report_of(tx, patch.id) or {})
 
 
 def _is_mended(patch: StoredOrder, own: FailureHistory) -> bool:

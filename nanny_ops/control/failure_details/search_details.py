@@ -45,7 +45,7 @@ def while_downgrading(story: Story, order_id: str) -> Story:
     record = record.replacing(
         "downgrade is running",
         repair="a downgrade is running, and its result is not known yet",
-        action=f"to follow the downgrade, run 'nanny-ops task watch {order_id}'",
+        action=Advice.of("to follow the downgrade, run ", Action.WATCH_TASK(order_id)),
     )
     return replace(story.with_record(record), way_back="", is_brief=False)
 

@@ -18,13 +18,16 @@ from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.before_patch import MAX_BASELINE, BeforePatch
-from nanny_ops.protocol.patch_report import PatchReport, restored
 
 
 def can_check_baseline(tx: Tx, patch: StoredOrder, agent: Agent) -> bool:
     """Return whether an agent can compare the target of a patch with its state before that patch."""
     # The node that patched keeps the baseline once its watch has ended, and the report has that watch.
-    if agent.id == patch.agent_id and capability.is_current(agent) and _report(tx, patch).watch is not None:
+    if (
+        agent.id == patch.agent_id
+        and capability.is_current(agent)
+        and patch_store.read_report(tx, patch.id).watch is not None
+    ):
         return True
     return bool(_baseline_for(tx, patch, agent))
 
@@ -71,7 +74,7 @@ def _baseline_for(tx: Tx, patch: StoredOrder, agent: Agent) -> str:
 
 
 def _is_rolled_back(tx: Tx, patch: StoredOrder) -> bool:
-    report = _report(tx, patch)
+    report = patch_store.read_report(tx, patch.id)
     if report.rolled_back:
         return True
     if report.protection is None or patch.vmid is None:
@@ -80,7 +83,3 @@ def _is_rolled_back(tx: Tx, patch: StoredOrder) -> bool:
     scope, _ = status_update.place(tx, patch)
     snapshot = snapshot_store.named(tx, scope, patch.vmid, "snapshot", report.protection.name)
     return snapshot is not None and snapshot.state == "rolled_back"
-
-
-def _report(tx: Tx, patch: StoredOrder) -> PatchReport:
-    return restored(patch_store.report_of(tx, patch.id) or {})

@@ -43,7 +43,7 @@ from nanny_ops.protocol.logic import health, step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.remedies import Reason
 from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text.clock import EPOCH
@@ -465,12 +465,6 @@ def blame_downgraded(
         put(tx, status, replace(own, versions=table.clearing(set(installed).difference(guilty, own.undone))))
 
 
-def clear(tx: Tx, place: TargetId, versions: Collection[Version]) -> None:
-    """Record that a target neither holds nor blames these versions any more."""
-    if (status := patch_status_store.find(tx, *place)) is not None and (own := at(tx, place)).versions.rows:
-        put(tx, status, replace(own, versions=own.versions.clearing(versions)))
-
-
 def repaired(tx: Tx, place: TargetId, order_id: str, now: datetime) -> None:
     """Record that a target was seen as healthy as before a patch; that says nothing about an earlier loss."""
     status = patch_status_store.find(tx, *place)
@@ -657,7 +651,7 @@ def _units(reports: Sequence[PatchReport]) -> list[str]:
 
 
 def _reports(tx: Tx, patch: StoredOrder, looks: Sequence[str]) -> list[PatchReport]:
-    return [restored(patch_store.report_of(tx, key) or {}) for key in (*looks, patch.id)]
+    return [patch_store.read_report(tx, key) for key in (*looks, patch.id)]
 
 
 def pending_names(tx: Tx, patch: StoredOrder) -> set[str]:

@@ -26,7 +26,6 @@ from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
 
 
@@ -93,7 +92,7 @@ def _is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
     """Return whether a dry run has shown a target repaired; a repository that does not answer is no objection."""
     if check.outcome not in (*GOOD, Outcome.PARTIAL):
         return False
-    report = restored(patch_store.report_of(tx, check.id) or {})
+    report = patch_store.read_report(tx, check.id)
     if not report.probes and (damage.probes or check.request_as(PatchSpec).dry_run_probes):
         return False
     if any(not result.healthy and result.name not in (SERVICES, *damage.excused) for result in report.probes):

@@ -17,7 +17,6 @@ from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
-from nanny_ops.protocol.patch_report import restored
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -67,7 +66,7 @@ def find(
         key = row.agent_id if row.target == "host" else row.guest_id or ""
         held = names.get(key, set())
         if held and row.left_because == KEPT_BACK:
-            held = held | waiting_for(held, restored(patch_store.report_of(tx, row.operation_id) or {}).left)
+            held = held | waiting_for(held, patch_store.read_report(tx, row.operation_id).left)
         if row.name in held:
             fixes[key].add(row.name)
     return HeldUpdates(

@@ -19,7 +19,7 @@ from nanny_ops.control.update_status.store import offered_store, package_store
 from nanny_ops.control.update_status.store.package_store import PackageFilter, PackageOnTarget
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
-from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER, restored
+from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: As in ``RemainingPackage.why``: held or pinned in the package manager, excluded in the order, or a hold of nanny-ops.
@@ -28,7 +28,7 @@ CHOSEN = (*BY_PACKAGE_MANAGER, "excluded", "exception")
 
 def waiting_in(tx: Tx, order_id: str, holds: Collection[str]) -> set[str]:
     """Return the packages that an order has left only for chosen ones; ``holds`` are the patterns now in force."""
-    left = restored(patch_store.report_of(tx, order_id) or {}).left
+    left = patch_store.read_report(tx, order_id).left
     return waiting_for([package.name for package in left if _is_chosen(package.name, package.why, holds)], left)
 
 

@@ -20,7 +20,7 @@ from nanny_ops.control.update_status import status_update
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import EPOCH, stamp
 from nanny_ops.protocol.verdict import CERTAINTY
 
@@ -67,7 +67,7 @@ def for_investigation(tx: Tx, order: StoredOrder, now: datetime) -> dict[str, An
 def sections(tx: Tx, failure: Failure, texts: int = MAX_TEXTS) -> dict[str, Any]:
     """Return what is known of a failure. Its texts are whole, since a cut could part a secret from what marks it."""
     patch = failure.patch
-    report, check = _report(tx, patch.id), _report(tx, failure.check_id)
+    report, check = patch_store.read_report(tx, patch.id), patch_store.read_report(tx, failure.check_id)
     suspects = (check.suspects or report.suspects)[:MAX_SUSPECTS]
     changes = _packages(tx, patch, report)
     names = {suspect.name for suspect in suspects}
@@ -146,7 +146,3 @@ def _describe(change: PackageChange) -> str:
 def _first(entries: list[str]) -> list[str]:
     rest = len(entries) - MAX_CHANGES
     return [*entries[:MAX_CHANGES], f"and {rest} more"] if rest > 0 else entries
-
-
-def _report(tx: Tx, order_id: str) -> PatchReport:
-    return restored(patch_store.report_of(tx, order_id) or {})

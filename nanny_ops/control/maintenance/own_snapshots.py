@@ -30,7 +30,6 @@ from nanny_ops.protocol.drain import ClusterReading
 from nanny_ops.protocol.kept_state import is_kept_state
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 from nanny_ops.protocol.operation import OPEN
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.snapshot import PREFIX
 
 
@@ -132,7 +131,7 @@ def _need_of_guest(tx: Tx, row: Snapshot) -> str:
 
 
 def _has_left_healthy(tx: Tx, row: Snapshot) -> bool:
-    report = restored(patch_store.report_of(tx, row.operation_id or "") or {})
+    report = patch_store.read_report(tx, row.operation_id or "")
     return report.watch is not None and report.watch.result == "healthy" and not report.leaves_half_installed
 
 

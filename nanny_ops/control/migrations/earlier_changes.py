@@ -11,7 +11,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.package_history.interface import record_earlier_patch, record_rollback
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.snapshots import rollback
-from nanny_ops.protocol.patch_report import restored
 
 log = structlog.get_logger()
 #: What a row of an unknown shape raises; that must not stop an upgrade.
@@ -35,7 +34,7 @@ def _record(tx: Tx, order: StoredOrder) -> None:
         record_rollback(tx, order, order.request_as(rollback.RollbackSpec).snapshot, is_done=True)
         return
     try:
-        report = restored(patch_store.report_of(tx, order.id) or {})
+        report = patch_store.read_report(tx, order.id)
     except _ODD as error:
         log.warning("a report has an unknown shape; the history has only its list", order=order.id, reason=repr(error))
         report = None

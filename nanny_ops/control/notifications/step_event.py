@@ -13,7 +13,6 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic import health, incomplete, step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.verdict import DOWN
 
 #: The ends of the orders that a rollout or a node maintenance places.
@@ -141,5 +140,5 @@ def _is_repeated(step: StoredOrder) -> bool:
 
 
 def _is_healthy(tx: Tx, check: StoredOrder) -> bool:
-    report = restored(patch_store.report_of(tx, check.id) or {})
+    report = patch_store.read_report(tx, check.id)
     return health.compare(report.probes, (), report.service_changes, report.watch).state == "as_before"

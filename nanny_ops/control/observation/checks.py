@@ -47,22 +47,16 @@ class Due:
     agent: Agent | None
 
 
-def ask(tx: Tx, place: TargetId, now: datetime) -> None:
-    """Make the check of an observed target due at once, even if scheduled checks are switched off."""
-    if found := observation_period.current(patch_status_store.find(tx, *place), now):
-        observation_period.put(tx, place, replace(found, due_at=now, is_asked=True))
-
-
-def find_due_regression_checks(tx: Tx, now: datetime, *, is_scheduled: bool) -> list[Due]:
-    """Return the targets whose turn it is; unless checks are ``is_scheduled``, only those that were asked for."""
+def find_due_regression_checks(tx: Tx, now: datetime) -> list[Due]:
+    """Return the targets whose turn it is."""
     waiting = []
     for team_id, key, stored in observation_store.periods(tx):
         found = msgspec.convert(stored, Period)
-        if found.due_at <= now and (is_scheduled or found.is_asked):
+        if found.due_at <= now:
             waiting.append((team_id, key, found))
     if not waiting:
         return []
-    waiting.sort(key=lambda entry: (not entry[2].is_asked, entry[2].due_at))
+    waiting.sort(key=lambda entry: entry[2].due_at)
     orders = open_order_store.open_orders(tx)
     changing = {order.team_id for order in orders if order.mode != "dry-run"}
     checking = {order.agent_id for order in orders if order.created_by == UNLISTED}
@@ -78,8 +72,7 @@ def find_due_regression_checks(tx: Tx, now: datetime, *, is_scheduled: bool) -> 
         if machine is None or (agent := _agent_of(machine, now)) is None:
             due.append(Due(key, found, None))
             continue
-        is_busy = team_id in changing and not found.is_asked
-        is_busy |= (agent.id, machine.target) in occupied
+        is_busy = team_id in changing or (agent.id, machine.target) in occupied
         if agent.id not in checking and not (is_busy and now < found.due_at + PATIENCE):
             checking.add(agent.id)
             due.append(Due(key, found, agent))
@@ -98,7 +91,7 @@ def place_regression_check(tx: Tx, due: Due, now: datetime) -> None:
     elif due.agent is None:
         observation_period.put(tx, due.place, replace(due.period, due_at=now + RETRY_AFTER))
     else:
-        observation_period.put(tx, due.place, replace(due.period.after_check(now), is_asked=False))
+        observation_period.put(tx, due.place, due.period.after_check(now))
         try:
             _order(tx, due.agent, due.place.key, now)
         except NannyError as error:

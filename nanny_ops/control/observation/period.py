@@ -35,8 +35,6 @@ class Period:
     patched_at: datetime
     #: When it gets a regression check of its own, unless a dry run makes one before.
     due_at: datetime
-    #: Whether that check follows an admin's order, so that it does not depend on the scheduled checks.
-    is_asked: bool = False
 
     def after_check(self, now: datetime) -> "Period":
         """Return it with the time of the check that follows one of now."""

@@ -61,7 +61,7 @@ def _after_check(tx: Tx, order: StoredOrder, report: PatchReport | None, now: da
     unwatched.record(tx, place, report.regression_check)
     found = observation_period.of(patch_status_store.find(tx, *place))
     # The result of a check during a search is not stored, so that check does not replace the one that is due.
-    if found is not None and not found.is_asked and place not in searches.running(tx, order.team_id):
+    if found is not None and place not in searches.running(tx, order.team_id):
         observation_period.put(tx, place, found.after_check(now))
     # The health check after a bake time may yet fail its target, which has a message of its own.
     if report.regression_check.regressions and not order.request_as(PatchSpec).verifies:
@@ -84,6 +84,4 @@ def _begin(tx: Tx, patch: StoredOrder, now: datetime) -> None:
     earlier = observation_period.of(patch_status_store.find(tx, *place))
     if earlier is not None and earlier.patched_at > ended_at:  # a late result
         return
-    is_asked = earlier is not None and earlier.is_asked
-    due_at = now if is_asked else ended_at + FIRST_DAY[0]
-    observation_period.put(tx, place, Period(patch_id=patch.id, patched_at=ended_at, due_at=due_at, is_asked=is_asked))
+    observation_period.put(tx, place, Period(patch_id=patch.id, patched_at=ended_at, due_at=ended_at + FIRST_DAY[0]))

@@ -20,7 +20,7 @@ from nanny_ops.protocol.application import MAX_SERVICES, WHY_LEFT, ImagePlan
 from nanny_ops.protocol.image_name import DIGEST, as_package
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_order import PatchOptions
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import first_of
 
 MAX_PATHS_NAMED = 5
@@ -111,7 +111,7 @@ def without_packages(request: Mapping[str, Any]) -> dict[str, Any]:
 
 def changes(tx: Tx, order_id: str) -> list[PackageChange]:
     """Return the images that a patch has put in place or tried to, as versions for the search after a failure."""
-    report = restored(patch_store.report_of(tx, order_id) or {})
+    report = patch_store.read_report(tx, order_id)
     tried = {(item.image, item.digest) for item in report.images if item.why in ("", "failed")}
     return [
         PackageChange(name=as_package(image), version=digest)

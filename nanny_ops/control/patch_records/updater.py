@@ -67,7 +67,7 @@ def plan_of(status: PatchStatus | None, now: datetime) -> UpdaterPlan:
 def summary(order: StoredOrder, report: PatchReport | None) -> dict[str, Any]:
     """Return what is kept with an order: the applications that it has updated, or why no updater ran."""
     report = report or PatchReport()
-    # An old agent does not look for updaters, so only an empty list shows that none was missed.
+    # NannyAgent does not look for updaters, so only an empty list shows that none was missed.
     has_none = report.updaters is not None and not report.updaters
     found = {
         "updated_applications": [item.headline() for item in report.updater_results if not item.why],

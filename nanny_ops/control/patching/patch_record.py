@@ -20,7 +20,7 @@ from nanny_ops.protocol.logic import patch_description
 from nanny_ops.protocol.logic.patch_description import Patch
 from nanny_ops.protocol.logic.patch_facts import Packages
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -98,5 +98,5 @@ def _read(tx: Tx, order: StoredOrder) -> Patch:
         downgrade=spec.downgrade,
         run_updaters=spec.run_updaters,
         changes=patch_store.changes_of(tx, order.id),
-        report=restored(patch_store.report_of(tx, order.id) or {}),
+        report=patch_store.read_report(tx, order.id),
     )

@@ -15,7 +15,7 @@ HISTORY = timedelta(days=100)
 
 
 def find(tx: Tx, team_id: str, request: RolloutRequest, now: datetime) -> dict[TargetId, datetime]:
-    """Return the targets that go first, each with its last turn; none for the terms of earlier releases."""
+    """Return the targets that go first, each with its last turn; none if the rollout keeps a fixed order."""
     if request.policy.mode != "apply" or not (request.widens or request.careful):
         return {}
     return rollout_plan_store.missed(tx, team_id, now - HISTORY)

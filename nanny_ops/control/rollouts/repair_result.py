@@ -13,7 +13,7 @@ from nanny_ops.protocol.logic.judge import Facts
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, restored
+from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 
 
 def added_to(tx: Tx, orders: TargetOrders, facts: Facts) -> Facts:
@@ -27,14 +27,14 @@ def added_to(tx: Tx, orders: TargetOrders, facts: Facts) -> Facts:
         patch = replace(patch, status=Status.COMPLETED, outcome=Outcome.OK, reason="")
     undo = patch_verdict.facts_of(tx, task)
     if undo.report.watch is not None and not undo.report.watch.lost:  # only the clients have seen the failure
-        watch = replace(undo.report.watch, lost=_report(tx, orders.undone_check).losses())
+        watch = replace(undo.report.watch, lost=patch_store.read_report(tx, orders.undone_check).losses())
         undo = replace(undo, report=replace(undo.report, watch=watch))
     return replace(facts, patch=patch, undo=undo)
 
 
 def report_of(tx: Tx, orders: TargetOrders) -> PatchReport:
     """Return the report of a target's patch, with the updates that are left and the reboot that is required now."""
-    report, search = _report(tx, orders.patch), _search(tx, orders)
+    report, search = patch_store.read_report(tx, orders.patch), _search(tx, orders)
     if search is None and not _has_worked(tx, orders):
         return report
     left = [
@@ -54,7 +54,7 @@ def changes(tx: Tx, orders: TargetOrders) -> list[PackageChange]:
     known, still = {one.name for one in found}, _still_downgraded(tx, orders)
     found += [
         PackageChange(name=one.name, old_version=one.old_version, version=one.version, security=one.security)
-        for update in _report(tx, orders.patch).downgraded
+        for update in patch_store.read_report(tx, orders.patch).downgraded
         for one in update.updated
         if one.name not in known
     ]
@@ -69,15 +69,11 @@ def failure(tx: Tx, orders: TargetOrders) -> str:
     return f"The guest has not passed its health check after the search for the faulty update. {search.reason}".strip()
 
 
-def _report(tx: Tx, order_id: str) -> PatchReport:
-    return restored(patch_store.report_of(tx, order_id) or {})
-
-
 def _has_worked(tx: Tx, orders: TargetOrders) -> bool:
     """Return whether the guest has worked after the downgrades of its undo task."""
     if not orders.undo or orders.failed_check:
         return False
-    report = _report(tx, orders.undo)
+    report = patch_store.read_report(tx, orders.undo)
     return report.end == StepEnd.DOWNGRADED and report.watch is not None and report.watch.result == "healthy"
 
 
@@ -88,7 +84,7 @@ def _search(tx: Tx, orders: TargetOrders) -> Progress | None:
 
 def _still_downgraded(tx: Tx, orders: TargetOrders) -> list[RecentUpdate]:
     tasks = [orders.patch, orders.undo] if _has_worked(tx, orders) else [orders.patch]
-    updates = {one.source: one for key in tasks for one in _report(tx, key).downgraded}
+    updates = {one.source: one for key in tasks for one in patch_store.read_report(tx, key).downgraded}
     if (search := _search(tx, orders)) is None or search.search is None:
         return list(updates.values())
     reinstalled = {one.source for one in search.search.candidates} - {one.source for one in search.downgraded}

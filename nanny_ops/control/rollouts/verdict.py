@@ -12,7 +12,6 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.search import SearchRecord
 from nanny_ops.protocol.verdict import DOWN, TONES, TargetVerdict, VerdictReason
@@ -99,7 +98,7 @@ def _unwell_clients(tx: Tx, target: Target, record: SearchRecord) -> list[Verdic
     """Return the clients that another try has left unwell; a later one compares them with that state, and passes."""
     unwell: dict[str, str] = {}
     for one in record.tries:
-        for client in restored(patch_store.report_of(tx, one.order_id) or {}).clients:
+        for client in patch_store.read_report(tx, one.order_id).clients:
             if client.result == "unwell" and one.order_id != target.orders.patch:
                 unwell[client.name] = f"{client.name}: {client.reason}"
             elif client.result in {"unwell", "restarted"}:  # the verdict has it already, or it works again

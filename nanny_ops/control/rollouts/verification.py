@@ -20,7 +20,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -112,4 +112,4 @@ def ended_at(run: Run, order_id: str) -> datetime:
 
 def report_of(run: Run, order_id: str) -> PatchReport:
     """Return the report of a patch or a check; an empty one if it has none."""
-    return restored((order_id and patch_store.report_of(run.tx, order_id)) or {})
+    return patch_store.read_report(run.tx, order_id)

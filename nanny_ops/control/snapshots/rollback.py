@@ -49,14 +49,13 @@ from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
 from nanny_ops.protocol.patch_order import ANY_STORAGE, PatchOptions
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.pins import from_output
 from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollback import RollbackPreview, RollbackRequest, permitting_operation
 from nanny_ops.protocol.snapshot import SnapshotRow
 from nanny_ops.protocol.text import phrases
-from nanny_ops.protocol.text.clock import parse_reported, stamp
+from nanny_ops.protocol.text.clock import parse_reported, stamp_optional
 from nanny_ops.protocol.text.plural import first_of
 
 #: Outcomes after which the guest was rolled back, and those after which it may have been.
@@ -181,7 +180,8 @@ def discarded(tx: Tx, order: StoredOrder) -> ResultRecord:
     # The guest has written nothing since its shutdown for the kept state.
     end = next((parse_reported(one.made_at) for one in states), None) or order.finished_at
     start = row and (row.made_at or row.created_at)
-    periods = data_loss.periods(stamp(start), max(0, int((end - start).total_seconds()))) if start and end else []
+    seconds = int((end - start).total_seconds()) if start and end and start <= end else None
+    periods = data_loss.periods(stamp_optional(start), seconds)
     return data_loss.kept(states).adding(data_loss=data_loss.describe(periods, 1, None))
 
 
@@ -233,7 +233,7 @@ def _wanted_storage(tx: Tx, patch_id: str | None, request: RollbackRequest) -> s
 
 def _outside_files(tx: Tx, patch_id: str | None) -> list[str]:
     """Return the files with state that the snapshot of a patch lacks; only the changed ones if it has seen any."""
-    state = restored(patch_store.report_of(tx, patch_id or "") or {}).outside_state
+    state = patch_store.read_report(tx, patch_id or "").outside_state
     return (state.changed or state.files) if state else []
 
 

@@ -2,7 +2,7 @@
 
 After a good patch, the job removes snapshots by the count and the age in its order, so that none pile up on a node that
 allows no ``prune`` or works offline. It knows neither their expiries nor the settings. So its order gets limits with
-which it removes none before its time; agents of all releases obey those.
+which it removes none before its time.
 """
 
 from collections.abc import Sequence
@@ -23,7 +23,7 @@ from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.snapshots.store import prune_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, SNAPSHOT_HOURS, PatchOptions
-from nanny_ops.protocol.patch_report import PatchReport, Step, restored
+from nanny_ops.protocol.patch_report import PatchReport, Step
 from nanny_ops.protocol.text.plural import counted
 
 
@@ -111,7 +111,7 @@ def _removable(tx: Tx, rows: Sequence[Snapshot], agent_id: str) -> list[Snapshot
         patch = order_store.find(tx, row.operation_id or "")
         if patch is None or is_release_upgrade(patch):
             continue
-        if _release_step(restored(patch_store.report_of(tx, patch.id) or {})):
+        if _release_step(patch_store.read_report(tx, patch.id)):
             found.append(row)
     return found
 

@@ -288,12 +288,11 @@ def as_record(
     packages: Packages = NO_PACKAGES,
     *,
     rebooted: bool = False,
-    routine: bool = True,
     in_full: Collection[str] = (),
 ) -> ResultRecord:
     """Return the facts of one target, or of a group, as fields; the record has no headline.
 
-    Without ``routine``, the kinds in :data:`ROUTINE` are omitted. The kinds in ``in_full`` list all their names.
+    The kinds in ``in_full`` list all their names.
     """
     removed = first_of(packages.removed, NAMED)
     values: dict[str, list[str | Advice]] = {
@@ -303,7 +302,7 @@ def as_record(
     }
     line = []
     for name, kind in KINDS.items():
-        is_hidden = (name in ROUTINE and not routine) or (name == "images" and "image_versions" in facts)
+        is_hidden = name == "images" and "image_versions" in facts
         if name in facts and not is_hidden:
             texts = _texts(kind, facts[name], len(facts[name]) if name in in_full else NAMED)
             if kind.form == "part":

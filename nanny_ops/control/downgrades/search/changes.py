@@ -15,7 +15,7 @@ from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport
 
 #: The outcomes of a step that ran to its end. The failure under test may keep a service from restarting or an image
 #: from becoming healthy; neither is a test result.
@@ -58,7 +58,7 @@ class Changes:
         elif may_have_changed:
             self._set_downgraded(before.union(search.expected))
             search.is_uncertain = True
-        report = restored(patch_store.report_of(self._run.tx, patch.id) or {})
+        report = patch_store.read_report(self._run.tx, patch.id)
         if report.interrupted is not None and report.leaves_half_installed:
             search.unfinished = report.interrupted.what or "some packages"
         elif is_finished:

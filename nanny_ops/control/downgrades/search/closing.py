@@ -16,7 +16,6 @@ from nanny_ops.control.orders import parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.verdict import TargetVerdict, VerdictReason
 
@@ -66,7 +65,7 @@ def _record_damage(run: ParentOrder, record: ResultRecord) -> Outcome:
     verdict = TargetVerdict(level=reason.entry.level, reasons=[reason])
     # The first report has what the guest loses with its faulty update, which a later check must see restored.
     keys = (run.spec.repaired_by, *run.progress.orders[-1:])
-    first, *last = (restored(patch_store.report_of(run.tx, key) or {}) for key in keys)
+    first, *last = (patch_store.read_report(run.tx, key) for key in keys)
     patch_id = run.progress.search.candidates[0].patch_id if run.progress.search else run.spec.repaired_by
     damage = Damage.of(patch_id, verdict, [*last, first], run.spec.options.probes)
     repair_check.reopen(run.tx, run.spec.place, replace(damage, text=record.headline, since=run.now))

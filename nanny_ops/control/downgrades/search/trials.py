@@ -12,7 +12,6 @@ from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.protocol.downgrade_run import Answerer, SearchQuestion, SearchStep, SymptomState, TestResult
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.text.clock import stamp
 
 #: How long a question waits for its answer.
@@ -116,7 +115,7 @@ class Trials:
 
     def read_failed_installation(self, step: StoredOrder) -> bool:
         """Store a failed test if an update of an automatic search cannot be installed, and return whether it did."""
-        failed = restored(patch_store.report_of(self._run.tx, step.id) or {}).failed_packages()
+        failed = patch_store.read_report(self._run.tx, step.id).failed_packages()
         order = step.request_as(PatchSpec).downgrade
         if not (failed and order is not None and order.is_unattended and order.restore):
             return False

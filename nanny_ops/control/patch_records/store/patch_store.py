@@ -11,6 +11,7 @@ from nanny_ops.control.db.tables.core import IS_APPLIED_PATCH, operations, packa
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.patch_report import PatchReport, restored
 
 FIELDS = ("name", "version", "old_version", "action", "security", "repository", "size")
 #: The key of the packed baseline in the stored body of a report. It is no part of the report, and nothing shows it.
@@ -57,6 +58,11 @@ def report_of(tx: Tx, order_id: str) -> dict[str, Any] | None:
     if found is not None:
         found.pop(BASELINE, None)
     return found
+
+
+def read_report(tx: Tx, order_id: str) -> PatchReport:
+    """Return the same as a record; an empty one if the order has no report."""
+    return restored((order_id and report_of(tx, order_id)) or {})
 
 
 def recent_updates_of(tx: Tx, order_ids: Collection[str]) -> dict[str, list[dict[str, Any]]]:

@@ -31,7 +31,7 @@ from nanny_ops.protocol import held_text, result_record
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
-from nanny_ops.protocol.patch_report import RemainingPackage, restored
+from nanny_ops.protocol.patch_report import RemainingPackage
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.clock import parse_stamp
@@ -232,7 +232,7 @@ def _left_for_others(tx: Tx, target: ReportTarget) -> list[RemainingPackage]:
         return []
     suspects = Suspects.of_team(tx, patch.team_id)
     foreign = suspects.versions.keys() - suspects.of(status_update.place(tx, patch)).suspects
-    left = restored(patch_store.report_of(tx, patch.id) or {}).left
+    left = patch_store.read_report(tx, patch.id).left
     names = {one.name for one in left if (one.name, one.version) in foreign and one.why in _SPARED}
     names |= waiting_for(names, left)
     return [package for package in left if package.name in names]

@@ -14,7 +14,6 @@ from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.update_status.store.package_store import LEFT_BY_MANAGER
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import PlannedPackage
 
 
@@ -44,7 +43,7 @@ def pending(
 
 
 def _replacing(tx: Tx, order_id: str) -> set[str]:
-    left = restored(patch_store.report_of(tx, order_id) or {}).left
+    left = patch_store.read_report(tx, order_id).left
     removing = {package.name for package in left if package.needs_only_removal}
     return removing | waiting_for(removing, left)
 

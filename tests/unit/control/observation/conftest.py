@@ -38,14 +38,12 @@ class ObservedFleet(TroubledFleet):
         endpoint = Endpoint("apprise", "mail", request.url)
         self._mailbox = database.write_now(lambda tx: notification_target.create(tx, ADMIN, request, endpoint, now)).id
 
-    def wait(self, hours: float, *, is_scheduled: bool = True) -> int:
+    def wait(self, hours: float) -> int:
         """Let time pass, then run the periodic tasks once; return the number of jobs that this has begun."""
         before = len(self.jobs)
         self.now += timedelta(hours=hours)
         self.run(0)
-        for due in self.database.read_now(
-            partial(checks.find_due_regression_checks, now=self.now, is_scheduled=is_scheduled)
-        ):
+        for due in self.database.read_now(partial(checks.find_due_regression_checks, now=self.now)):
             self.database.write_now(partial(checks.place_regression_check, due=due, now=self.now))
         self.run(30)
         for team_id in self.database.read_now(partial(news.find_teams_with_new_failures, now=self.now)):

@@ -1,23 +1,25 @@
 """When a target gets regression checks, and what those leave alone."""
 
+import asyncio
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
 from sqlalchemy import func, select
 
+from nanny_ops.control import scheduler
 from nanny_ops.control.admin import retention
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.observation import checks
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import breaker_store, order_store
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import Guest, PackagedFleet
@@ -50,10 +52,16 @@ def test_checks_go_on_after_two_weeks_only_for_a_failure_that_needs_attention(
     assert [sim.wait(6 * 24), sim.wait(9 * 24)] == [1, later]
 
 
-def test_without_scheduled_checks_only_one_that_is_asked_for_runs(sim: ObservedFleet) -> None:
-    assert sim.wait(3, is_scheduled=False) == 0
-    sim.database.write_now(lambda tx: checks.ask(tx, SHOP, sim.now))
-    assert [sim.wait(0, is_scheduled=False), sim.wait(30, is_scheduled=False)] == [1, 0]
+@pytest.mark.parametrize(("hours", "checks"), [(0, 0), (24, 1)])
+def test_without_scans_there_are_no_timed_checks(sim: ObservedFleet, hours: int, checks: int) -> None:
+    before = len(sim.jobs)
+    sim.run(3 * 3600)
+    sim.run(0)
+    settings = Settings(survey_hours=hours)
+    ticker = scheduler.Ticker(sim.database, settings, ProcessMetrics(), lambda *_: [], lambda: sim.now)
+    asyncio.run(scheduler._check_regressions(ticker))
+    sim.run(30)
+    assert len(sim.jobs) - before == checks
 
 
 @pytest.mark.parametrize("lack", ["health check", "update"])
@@ -112,7 +120,7 @@ def test_a_check_changes_no_list_event_or_pending_update(sim: ObservedFleet, tmp
         sim.found["shop"] = None
     assert sim.wait(3) == 1
     assert sim.database.read_now(seen) == before
-    sim.wait(25, is_scheduled=False)
+    sim.now += timedelta(hours=25)
     assert (
         sim.database.write_now(lambda tx: retention.delete_operations(tx, Outputs(tmp_path), Settings(), sim.now)) == 1
     )

@@ -201,7 +201,7 @@ def test_a_running_search_defers_the_mail_and_the_checks_of_its_guest(fleet: Obs
     search = begin_search(fleet)
     fleet.now += timedelta(hours=25)
     announce(fleet)
-    due = fleet.database.read_now(lambda tx: checks.find_due_regression_checks(tx, fleet.now, is_scheduled=True))
+    due = fleet.database.read_now(lambda tx: checks.find_due_regression_checks(tx, fleet.now))
     assert (len(titles(fleet)), bool(due), SHOP in [one.place for one in due]) == (1, True, False)
     end_search(fleet, search)
     announce(fleet)

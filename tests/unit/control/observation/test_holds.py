@@ -107,7 +107,7 @@ def test_a_later_ring_leaves_the_suspect_that_the_check_after_a_bake_time_finds(
     sim.run(1800)
     sim.finds("shop", sim.symptom("shop", "tool"))
     sim.run(3600)
-    sim.wait(0, is_scheduled=False)
+    sim.wait(0)
     assert sim.get(key).state == "completed"
     assert sim.pending() == {"blog": ["tool"], "wiki": ["tool"]}
     assert [mail["type"] for mail in sim.mails()].count("regression.found") == 1

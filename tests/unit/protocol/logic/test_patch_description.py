@@ -129,11 +129,3 @@ def test_release_upgrade_counts_its_packages() -> None:
 def test_failed_probe_is_neither_a_passed_nor_a_missing_health_check() -> None:
     report = PatchReport(probes=[ProbeResult(name="tcp", healthy=False)])
     assert patch_facts.of(report, changed=True, rebooted=False) == {"no_snapshot": []}
-
-
-def test_record_without_routine_facts_keeps_the_remarks() -> None:
-    facts = patch_facts.of(
-        replace(SAFE, restarted=["a.service"], conffiles=["/etc/a.new"]), changed=True, rebooted=False
-    )
-    found = patch_facts.as_record(facts, routine=False)
-    assert record_text.labelled(found) == ["Note: 1 new configuration file to merge: /etc/a.new"]
