@@ -103,7 +103,8 @@ installed() {
     awk -F : -v own="$pin_package" '$1 == "P" { name = $2 } $1 == "V" && name != own { print name "\t" substr($0, 3) }' "$records/installed" | sort
 }
 list_updates() { # every package older than its available version: "name-1.0-r0   < 1.1-r0"
-    if $is_cached; then apk_ --no-network version -l '<'; else apk_ version -l '<'; fi
+    if $is_cached; then apk_ --no-network version -l '<'; else apk_ version -l '<'; fi ||
+        fail 100 "apk cannot list updates$(describe_cause "$said.errors" "$said")."
     awk -v OFS='\t' '$2 == "<" { name = $1; sub(/-[0-9][^-]*(-r[0-9]+)?$/, "", name)
         print name, substr($1, length(name) + 2), $3 }' "$said" | sort -u >"$work/available"
 }

@@ -53,16 +53,22 @@ try_way_back() {
     apk_ --no-network add --simulate $way_back || grep -q '^[0-9][0-9]* errors\{0,1\};' "$said" || return
     read_plan
 }
+# apk ties a package that it has from a file to that file for ever, by a checksum in the world file. So each such package
+# is recorded with its earlier entries, in a file that outlasts a kill.
+world=$root/etc/apk/world
+awk_entry='function name(entry) { sub(/^!/, "", entry); sub(/[@=<>~].*/, "", entry); return entry }
+'
 # shellcheck disable=SC2086
 install_way_back() {
-    cp -p "$root/etc/apk/world" "$root/etc/apk/world.nanny-ops" || return
+    recorded=$(awk "$awk_entry"'FILENAME == ARGV[1] { if (/\t\//) entries[$1] = $1; next }
+        { for (i = 1; i <= NF; i++) if (name($i) in entries) entries[name($i)] = entries[name($i)] " " $i }
+        END { for (one in entries) print entries[one] }' "$work/way-back" "$world") && replace_file "$world.nanny-ops" "$recorded" || return
     apk_ --no-network add $way_back
     restore_world
 }
-# apk ties a package that it has from a file to that file for ever. The copy of the world file outlasts a kill.
 restore_world() {
-    set -- "$root/etc/apk/world"
-    [ -f "$1.nanny-ops" ] || return 0
-    content=$(awk '{ name = $0; sub(/[@=<>~].*/, "", name) } FILENAME == ARGV[1] { earlier[name] = $0; next }
-        !/></ { print; next } name in earlier { print earlier[name] }' "$1.nanny-ops" "$1") && replace_file "$1" "$content" && rm "$1.nanny-ops"
+    [ -f "$world.nanny-ops" ] || return 0
+    content=$(awk "$awk_entry"'FILENAME == ARGV[1] { earlier[$1] = $0; next } !/></ || !(name($0) in earlier) { print; next }
+        { count = split(earlier[name($0)], entry, " "); for (i = 2; i <= count; i++) print entry[i] }
+    ' "$world.nanny-ops" "$world") && replace_file "$world" "$content" && rm "$world.nanny-ops"
 }

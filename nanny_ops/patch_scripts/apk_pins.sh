@@ -20,10 +20,10 @@ package_sources() { # as save.sh describes it
         /^[PVIo]:/ { field[substr($0, 1, 1)] = substr($0, 3) } $0 == "" { flush() } END { flush() }' "$records/installed"
 }
 installed_versions() {
-    package_sources | cut -f 1,3
+    package_sources | cut -f 1,3 | grep .
 }
 is_older() { # version, other version
-    [ "$(apk version -t "$1" "$2")" = '<' ]
+    case $(apk version -t "$1" "$2") in '<') ;; = | '>') return 1 ;; *) return 2 ;; esac
 }
 newer_versions() {
     :
@@ -52,11 +52,16 @@ apply_pins() {
         esac >>"$work/pin-wanted"
     done
     wanted=$(awk -F = '{ name = $1; sub(/^!/, "", name); last[name] = $0 } END { for (name in last) print last[name] }' "$work/pin-wanted" | sort)
-    [ "$wanted" != "$(applied_pins)" ] || return 0
-    [ -z "$(applied_pins)" ] || change_pins del "$pin_package" || return
+    applied=$(applied_pins)
+    [ "$wanted" != "$applied" ] || return 0
+    [ -z "$applied" ] || change_pins del "$pin_package" || return
     # shellcheck disable=SC2086 # dependencies hold no blanks
-    [ -z "$wanted" ] || change_pins add --virtual "$pin_package" $wanted || return
-    [ "$wanted" = "$(applied_pins)" ] || { tail -n 3 "$work/pin-output" >&2 && return 1; }
+    [ -z "$wanted" ] || change_pins add --virtual "$pin_package" $wanted
+    [ "$wanted" != "$(applied_pins)" ] || return 0
+    tail -n 3 "$work/pin-output" >&2
+    # shellcheck disable=SC2086
+    [ -z "$applied" ] || change_pins add --virtual "$pin_package" $applied
+    return 1
 }
 obeyed_pins() {
     applied_pins >"$work/pin-applied"
@@ -72,9 +77,9 @@ lift_pins() {
     [ -n "$(applied_pins)" ] && ! obeys_pins || return 0
     if $dry_run; then
         mkdir -p "$work/root/etc" "$work/root/lib/apk" "$work/root/var/cache/apk" && cp -a "$root/etc/apk" "$work/root/etc" &&
-            cp -a "$records" "$work/root/lib/apk" && grep -v "^$pin_package" "$root/etc/apk/world" >"$work/root/etc/apk/world"
-        [ ! -d "$root/lib/apk/repositories.d" ] || cp -a "$root/lib/apk/repositories.d" "$work/root/lib/apk"
-        return
+            cp -a "$records" "$work/root/lib/apk" && sed "/^$pin_package/d" "$root/etc/apk/world" >"$work/root/etc/apk/world" &&
+            { [ ! -d "$root/lib/apk/repositories.d" ] || cp -a "$root/lib/apk/repositories.d" "$work/root/lib/apk"; } && return
+        fail 100 "the state of apk could not be copied to /var/tmp."
     fi
     wait_for_lock
     trap '[ -n "$(applied_pins)" ] || rewrite_pins </dev/null >/dev/null 2>&1; tidy' EXIT

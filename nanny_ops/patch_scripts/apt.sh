@@ -45,6 +45,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_cause.sh"
 . "${0%/*}/apt_source.sh"
 . "${0%/*}/apt_index.sh"
+. "${0%/*}/apt_policy.sh"
 . "${0%/*}/apt_supply.sh"
 . "${0%/*}/apt_unsupplied.sh"
 . "${0%/*}/apt_preferences.sh"

@@ -4,15 +4,13 @@
 # From the output of apt-cache policy: name, version, origin; the newest version of a package comes first. If several
 # repositories have a version, the distribution's counts.
 origins() {
-    awk -v OFS='\t' 'function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
+    awk -v OFS='\t' "$awk_policy"'
         function close_version() { if (version != "") print name, version, origin; version = origin = "" }
-        /^Package files:/ { close_version(); files = 1; next }
-        files && /^ *-?[0-9]+ / { file = source(); if (file !~ /^\//) of[file] = "unnamed repository"; next }
-        files && $1 == "release" && match($0, /[ ,]o=[^,]+/) { of[file] = substr($0, RSTART + 3, RLENGTH - 3); next }
-        /^[^ ]/ { close_version(); files = 0; name = $1; sub(/:$/, "", name); next }
-        files { next }
-        /^( \*\*\*|    ) [^ ]/ { close_version(); version = ($1 == "***" ? $2 : $1) ""; next }
-        /^ +-?[0-9]+ / && of[source()] != "" && origin !~ /^(Debian|Ubuntu)$/ { origin = of[source()] }
+        row == "index" && file !~ /^\// { of[file] = "unnamed repository" }
+        row == "release" && value("o") != "" { of[file] = value("o") }
+        row == "package" { close_version(); name = package }
+        row == "version" { close_version(); version = listed }
+        row == "offer" && of[file] != "" && origin !~ /^(Debian|Ubuntu)$/ { origin = of[file] }
         END { close_version() }'
 }
 

@@ -16,9 +16,7 @@
 
 # Print name and origin for each upgrade of a plan: distribution, proxmox, backport, vendor, other_release or unknown.
 update_origins() { # plan; $work/policy has the output of apt-cache policy
-    awk -v OFS='\t' -v id="$(release ID | grep . || echo linux)" -v number="$(release VERSION_ID)" -v codenames=" $(release VERSION_CODENAME) $(release UBUNTU_CODENAME) " "$awk_series"'
-        function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
-        function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
+    awk -v OFS='\t' -v id="$(release ID | grep . || echo linux)" -v number="$(release VERSION_ID)" -v codenames=" $(release VERSION_CODENAME) $(release UBUNTU_CODENAME) " "$awk_series$awk_policy"'
         function of_repository(    codename, is_proxmox) {
             is_proxmox = value("o") == "Proxmox" && tolower(value("l") file) !~ /ceph/
             if (!is_proxmox && tolower(value("o")) != id && value("o") !~ /^(Debian|Ubuntu(ESM(Apps)?)?|Devuan|Raspbian)( Backports)?$/) return "vendor"
@@ -47,14 +45,11 @@ update_origins() { # plan; $work/policy has the output of apt-cache policy
             print name, (found == "" ? "unknown" : found)
             next
         }
-        /^Package files:/ { files = 1; next }
-        files && /^ *-?[0-9]+ / { file = source(); if (file !~ /^\//) of[file] = "vendor"; next }
-        files && $1 == "release" && (file in of) { of[file] = of_repository(); next }
-        /^[^ ]/ { files = 0; name = $1; sub(/:$/, "", name); next }
-        files { next }
-        /^( \*\*\*|    ) [^ ]/ { version = ($1 == "***" ? $2 : $1) ""; position[name, version] = FNR; next }
-        /^ +-?[0-9]+ / && (source() in of) {
-            if (origin[name, version] != "distribution") origin[name, version] = of[source()]
-            if (of[source()] == "distribution") oldest[name] = FNR
+        row == "index" && file !~ /^\// { of[file] = "vendor" }
+        row == "release" && (file in of) { of[file] = of_repository() }
+        row == "version" { position[package, listed] = FNR }
+        row == "offer" && (file in of) {
+            if (origin[package, listed] != "distribution") origin[package, listed] = of[file]
+            if (of[file] == "distribution") oldest[package] = FNR
         }' "$work/policy" "$1"
 }

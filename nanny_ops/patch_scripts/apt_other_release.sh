@@ -36,9 +36,7 @@ own_release() { # the codename of the distribution that this system is, or is de
 # about the other repositories of its vendor, which have the same codename.
 later_indexes() {
     awk -v OFS='\t' -v own="$(own_release)" -v names="$(echo "$release_names" | tr '\n' ,)" -v products="^($products)\$" -v product="$product" \
-        -v daemons="^($ceph_daemons)(:|\$)" '
-        function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
-        function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
+        -v daemons="^($ceph_daemons)(:|\$)" "$awk_policy"'
         # The part of a version that no update within a release changes; empty for other packages.
         function series(version) {
             sub(/^[0-9]+:/, "", version)
@@ -82,26 +80,22 @@ later_indexes() {
                 for (j = 1; j <= count; j++) { if (passed) after[member[j]] = 1; if (member[j] == own) passed = 1 }
             }
         }
-        /^Package files:/ { files = 1; next }
-        files && /^ *-?[0-9]+ / {
-            number[source()] = ++last; described[last] = source(); uri[last] = site[last] = $2; suite[last] = $3
+        row == "index" {
+            number[file] = ++last; described[last] = file; uri[last] = site[last] = $2; suite[last] = $3
             if ($4 != "Packages") sub(/\/[^\/]*$/, "", suite[last]) # the component
             sub(/^[^\/]*\/\//, "", site[last]); sub(/\/.*/, "", site[last])
-            next
         }
-        files && $1 == "release" {
+        row == "release" {
             codename[last] = value("n") == "" ? value("a") : value("n")
             pocket = codename[last] ~ /-(security|updates)$/; sub(/[-\/].*/, "", codename[last])
             official[last] = value("o") ~ /^(Debian|Ubuntu|Devuan|Raspbian)( Backports)?$/ || value("o") == "Proxmox" && product != ""
             if ((codename[last] in after) && (official[last] || pocket)) later[last] = 1
             if (codename[last] == own && official[last]) has_own = 1
-            next
         }
-        /^[^ ]/ { close_package(); files = 0; name = $1; sub(/:$/, "", name); next }
-        files { next }
-        $1 == "Candidate:" { candidate = $2 ""; next }
-        /^( \*\*\*|    ) [^ ]/ { version[++n] = ($1 == "***" ? $2 : $1) ""; priority[n] = $NF + 0; from[n] = ""; if ($1 == "***") installed = n; next }
-        n && /^ +-?[0-9]+ / && source() !~ /^\// && (source() in number) { from[n] = from[n] " " number[source()] }
+        row == "package" { close_package(); name = package }
+        $1 == "Candidate:" { candidate = $2 "" }
+        row == "version" { version[++n] = listed; priority[n] = rank; from[n] = ""; if (is_installed) installed = n }
+        row == "offer" && file !~ /^\// && (file in number) { from[n] = from[n] " " number[file] }
         END {
             close_package()
             if (on_unstable && !has_own) exit # during a freeze, unstable has the version of the coming release

@@ -74,7 +74,7 @@ report_left() {
             awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } $2 == "" && named(out)' "$work/exclude" "$work/unrestricted" -
     } >"$work/upgradable"
     { [ ! -s "$work/upgradable" ] || phased; } >"$work/phased"
-    { [ ! -s "$work/upgradable" ] || remembered apt-mark showhold -c "$work/plain.conf"; } | sed "s/:$native\$//" >"$work/holds"
+    { [ ! -s "$work/upgradable" ] || list_holds; } >"$work/holds"
     awk -F '\t' -v OFS='\t' -v only="$only_given" -v security_only="$security_only" -v classified="$has_security" "$awk_named$awk_security"'
         FILENAME == ARGV[2] { wanted[$1] = 1; next }
         FILENAME == ARGV[3] { planned[$1] = $3; next }

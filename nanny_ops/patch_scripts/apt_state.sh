@@ -9,6 +9,9 @@ known() {
 installed() { # file with the dpkg status
     awk -F '\t' '$3 !~ /(not-installed|config-files)$/ { print $1 "\t" $2 }' "$1"
 }
+list_holds() { # as "apt-mark showhold", which would load all indexes
+    awk -F '\t' '$3 ~ /^hold / { print $1 }' "$work/known"
+}
 # Packages that dpkg did not finish, one "name (state)" per line.
 half_done() { # file with the dpkg status
     awk -F '\t' '{ split($3, word, " ") }

@@ -4,15 +4,12 @@
 # From $work/policy, which read_versions has written: a line "repository" for each index, with origin, codename, URI and
 # suite; and a line "offer" for each index that has a version of an installed package, with origin, codename and name.
 supply() {
-    awk -v OFS='\t' 'function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
-        function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
-        /^Package files:/ { files = 1; next }
-        files && /^ *-?[0-9]+ / { file = source(); uri = $2; suite = $3; sub(/\/.*/, "", suite); if (file !~ /^\//) about[file] = OFS; next }
+    awk -v OFS='\t' "$awk_policy"'
+        row == "index" { uri = $2; suite = $3; sub(/\/.*/, "", suite); if (file !~ /^\//) about[file] = OFS }
         # aptly keeps the origin of what it publishes, but may have merged suites. Its label is the prefix and the suite.
         function origin(    label) { label = value("l"); return sub(/^[^ ]+ /, "", label) && label == suite ? "" : value("o") }
-        files && $1 == "release" && (file in about) { about[file] = origin() OFS value("n"); print "repository", about[file], uri, suite; next }
-        /^[^ ]/ { files = 0; name = $1; sub(/:$/, "", name); next }
-        !files && /^ +-?[0-9]+ / && (source() in about) { print "offer", about[source()], name }' "${whole_policy:-$work/policy}"
+        row == "release" && (file in about) { about[file] = origin() OFS value("n"); print "repository", about[file], uri, suite }
+        row == "offer" && (file in about) { print "offer", about[file], package }' "${whole_policy:-$work/policy}"
 }
 offers_base_system() { # whether the sources in use do
     (whole_policy='' && supply) | grep -q -E "^offer$tab.*$tab(base-files|libc6|dpkg)\$"

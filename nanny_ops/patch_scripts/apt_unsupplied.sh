@@ -4,24 +4,21 @@
 # Print each package of which no repository has the installed version or a newer one. An older version counts too if a
 # vendor offers it, or if the installed version is an update of this release: that repository is only behind.
 unsupplied() {
-    awk -v number="$(release VERSION_ID)" 'function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
+    awk -v number="$(release VERSION_ID)" "$awk_policy"'
         function close_package() { if (installed != "" && !supplied) print name; installed = supplied = ""; is_older = 0 }
-        /^Package files:/ { files = 1; next }
-        files && /^ *-?[0-9]+ / { file = source(); if (file !~ /^\//) of[file] = "vendor"; next }
-        files && $1 == "release" && /[ ,]o=(Debian|Ubuntu|Devuan|Raspbian)(,|$)/ { of[file] = "distribution"; next }
-        /^[^ ]/ { close_package(); files = 0; name = $1; sub(/:$/, "", name); next }
-        files { next }
-        /^( \*\*\*|    ) [^ ]/ { if ($1 == "***") installed = $2 ""; else is_older = installed != ""; next }
-        /^ +-?[0-9]+ / && (source() in of) {
+        row == "index" && file !~ /^\// { of[file] = "vendor" }
+        row == "release" && value("o") ~ /^(Debian|Ubuntu|Devuan|Raspbian)$/ { of[file] = "distribution" }
+        row == "package" { close_package(); name = package }
+        row == "version" { if (is_installed) installed = listed; else is_older = installed != "" }
+        row == "offer" && (file in of) {
             is_own = installed ~ ("[+~]deb" number "u[0-9]") || installed ~ /[0-9]ubuntu[0-9.]+(~[0-9.]+)?$/
-            if (!is_older || is_own || of[source()] == "vendor") supplied = 1
+            if (!is_older || is_own || of[file] == "vendor") supplied = 1
         }
         END { close_package() }' "$work/policy"
 }
 
-# Of the names on stdin, drop what upgrades leave behind, such as old libraries and kernels, and the agent's own package.
+# Print the names in $work/unoffered without what upgrades leave behind, such as old libraries.
 without_leftovers() {
-    grep -v -E "$kernels|^(pve|proxmox)-headers-|^nanny-agent\$" >"$work/unoffered" || return 0
     # shellcheck disable=SC2016,SC2046 # the fields are dpkg's, and names hold no blanks
     dpkg-query -W -f='${binary:Package}\t${Section}\n' $(cat "$work/unoffered") | sed "s/:$native$tab/$tab/" |
         awk -F '\t' '$2 !~ /(^|\/)(libs|oldlibs|libdevel|metapackages|kernel)$/ { print $1 }' >"$work/software"
@@ -59,14 +56,15 @@ disabled_sources() {
 # A repository that has failed, or is known to be missing, explains its packages. Without the distribution's own, the
 # system is offline on purpose, and all its packages would be named.
 report_lost_sources() {
-    ! $view_lost && ! $lacks_repository && [ ! -s "$work/dead" ] && [ -z "${other_releases:-}" ] && offers_base_system || return 0
-    unsupplied | without_leftovers >"$work/without-source"
+    ! $view_lost && ! $lacks_repository && [ ! -s "$work/dead" ] && [ -z "${other_releases:-}" ] || return 0
+    # Old kernels stay installed, and the agent updates its own package.
+    unsupplied | grep -v -E "$kernels|^(pve|proxmox)-headers-|^nanny-agent\$" >"$work/unoffered" && offers_base_system || return 0
+    without_leftovers >"$work/without-source"
     [ -s "$work/without-source" ] || return 0
     from_repositories >"$work/had-source"
-    remembered apt-mark showhold -c "$work/plain.conf" | sed "s/:$native\$//" >"$work/holds"
-    disabled=$(disabled_sources | some_names)
-    awk -v OFS='\t' -v disabled="$disabled" 'FILENAME == ARGV[1] { had[$1] = 1; next } FILENAME == ARGV[2] { held[$1] = 1; next }
-        { print $1, (!($1 in held) && (($1 in had) || disabled != "") ? "lost" : "") }
-    ' "$work/had-source" "$work/holds" "$work/without-source" >"$work/unsupplied"
-    report_unsupplied "$work/unsupplied" 'apt-mark hold PACKAGE' "${disabled:+A repository is disabled in $disabled.}"
+    list_holds | awk -v OFS='\t' 'FILENAME == ARGV[1] { had[$1] = 1; next } FILENAME == "-" { held[$1] = 1; next }
+        { print $1, (($1 in had) && !($1 in held) ? "lost" : "") }' "$work/had-source" - "$work/without-source" >"$work/unsupplied"
+    # Nothing tells which packages a disabled source has supplied.
+    disabled=$(! grep -q "${tab}lost" "$work/unsupplied" || disabled_sources | some_names)
+    report_unsupplied "$work/unsupplied" 'apt-mark hold PACKAGE' "${disabled:+Check whether a disabled source in $disabled supplied this software.}"
 }

@@ -15,8 +15,7 @@ can_rate=true
 read_versions() { # true if $work/policy is current, where it exists
     { ${1:-false} && [ -s "$work/policy" ]; } || read_policy ||
         partly="${partly:+$partly; }apt-cache cannot list versions, so security updates may be missed$(describe_cause "$work/errors")"
-    awk -v OFS='\t' -v classified="$has_security" -v advised="$fixes," -v codenames="$(release VERSION_CODENAME) $(release UBUNTU_CODENAME)" '
-        function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
+    awk -v OFS='\t' -v classified="$has_security" -v advised="$fixes," -v codenames="$(release VERSION_CODENAME) $(release UBUNTU_CODENAME)" "$awk_policy"'
         function of_this_release(line,    i, codename, count) {
             count = split(codenames, codename, " ")
             for (i = 1; i <= count; i++) if (index(line, "n=" codename[i])) return 1
@@ -36,21 +35,16 @@ read_versions() { # true if $work/policy is current, where it exists
             }
             n = installed = chosen = 0
         }
-        /^Package files:/ { files = 1; next }
-        files && /^ *-?[0-9]+ / { file = source(); next }
-        files && $1 == "release" { about[file] = "," substr($0, index($0, "release") + 8) ","; next }
-        /^[^ ]/ { close_package(); files = 0; name = $1; sub(/:$/, "", name); next }
-        files { next }
-        $1 == "Candidate:" { candidate = $2; next }
-        /^( \*\*\*|    ) [^ ]/ {
-            version[++n] = ($1 == "***" ? $2 : $1) ""; fix[n] = own_fix[n] = own[n] = official[n] = weight[n] = 0
-            priority[n] = ($1 == "***" ? $3 : $2) + 0
-            if ($1 == "***") installed = n
-            if (version[n] == candidate "" && (!chosen || $1 == "***")) chosen = n
-            next
+        row == "release" { about[file] = "," substr($0, index($0, "release") + 8) "," }
+        row == "package" { close_package(); name = package }
+        $1 == "Candidate:" { candidate = $2 }
+        row == "version" {
+            version[++n] = listed; priority[n] = rank; fix[n] = own_fix[n] = own[n] = official[n] = weight[n] = 0
+            if (is_installed) installed = n
+            if (listed == candidate "" && (!chosen || is_installed)) chosen = n
         }
-        n && /^ +-?[0-9]+ / {
-            line = about[source()]
+        row == "offer" {
+            line = about[file]
             if (tolower(line) ~ /,[anl]=[^,]*-security,/) { fix[n] = 1; if (of_this_release(line)) own_fix[n] = 1 }
             if (line ~ /,o=(Debian|Ubuntu|Devuan|Raspbian)( Backports)?,/) official[n] = 1
             if (line ~ /,o=(Debian|Ubuntu|Devuan|Raspbian),/ && line !~ /-(backports|proposed)/ && of_this_release(line)) own[n] = 1

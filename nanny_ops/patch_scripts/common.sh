@@ -127,8 +127,7 @@ changes() {
 }
 
 digest() { # the SHA-256 of stdin
-    sum=$(sha256sum)
-    echo "${sum%% *}"
+    sum=$(sha256sum) && echo "${sum%% *}"
 }
 
 fail() { # exit code, message

@@ -79,19 +79,22 @@ exclude_vendors
 exclude_by_option
 
 unpinned=''
-if obeys_pins; then cat "$dnf_conf"; else without_pins; fi >"$work/dnf.conf" 2>/dev/null
+if obeys_pins && [ -e "$dnf_conf" ]; then cat "$dnf_conf"; else without_pins; fi >"$work/dnf.conf" || fail 100 "$dnf_conf cannot be read, so its exclusions are unknown."
 if grep -q -s '^# BEGIN nanny-ops' "$dnf_conf"; then unpinned=--config=$work/dnf.conf; fi
 
+exclusions_in() { # files; an indented line continues a list
+    cat "$@" 2>/dev/null | awk '/^[^ \t#;]/ { is_list = sub(/^exclude(pkgs)?[ \t]*=/, "") }
+        is_list && !/^[ \t]*[#;]/ { gsub(/[,\r]/, " "); for (i = 1; i <= NF; i++) print $i }'
+}
 # What the administrator has locked.
 {
     sed -n '/^[[:space:]]*#/d; s/^!//; /./p' "$root/etc/dnf/plugins/versionlock.list" |
         sed 's/-[0-9][0-9]*:.*//; s/-[0-9][^-]*-[^-]*$//'
     sed -n 's/^name *= *"\(.*\)".*/\1/p' "$root/etc/dnf/versionlock.toml"
-    sed -n 's/^exclude\(pkgs\)\{0,1\} *= *//p' "$work/dnf.conf" | tr ', ' '\n' | sed '/^$/d'
+    exclusions_in "$work/dnf.conf"
 } >"$work/held" 2>/dev/null
 # The exclusions of a repository say nothing about a file that is from another one.
-sed -n 's/^exclude\(pkgs\)\{0,1\} *= *//p' "$root"/etc/yum.repos.d/*.repo 2>/dev/null | tr ', ' '\n' | sed '/^$/d' |
-    cat "$work/held" - >"$work/locked"
+exclusions_in "$root"/etc/yum.repos.d/*.repo | cat "$work/held" - >"$work/locked"
 
 # dnf's cached indexes may be of any age, so they are always refreshed once.
 private=''
@@ -180,14 +183,14 @@ list_advisories() {
     if dnf_ -q "$unfiltered" $advisories --all; then packages_in "$said"; fi >"$work/advised"
     [ -s "$work/advised" ] || has_security=false
 }
-# dnf remembers the repository of each package. Upgrades leave old libraries and kernels behind, which do not count.
+# dnf remembers the repository of each package, and why it was installed.
 report_lost_sources() {
     [ -z "$incomplete$disabled" ] || return 0
-    origin_format="%{name}$tab%{from_repo}"
+    origin_format="%{name}$tab%{from_repo}$tab%{reason}"
     if $five; then origin_format="$origin_format\\n"; fi
     dnf_ -q "$unfiltered" repoquery --extras --qf "$origin_format" || { sources_unread && return; }
-    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { held[$1] = 1; next }
-        NF == 2 && $1 !~ /^(lib|kernel|gpg-pubkey$)/ { print $1, ($2 ~ /^([@<]|commandline$|$)/ || ($1 in held) ? "" : "lost") }
+    awk -F '\t' -v OFS='\t' "$awk_leftover"'FILENAME == ARGV[1] { held[$1] = 1; next }
+        NF == 3 && !is_leftover($1, tolower($3) ~ /dep|clean/) { print $1, ($2 ~ /^([@<]|commandline$|$)/ || ($1 in held) ? "" : "lost") }
     ' "$work/held" "$said" >"$work/unsupplied"
     report_unsupplied "$work/unsupplied" 'dnf versionlock add PACKAGE'
 }

@@ -2,7 +2,20 @@
 # The pins of dnf are exclusions in a marked block at the end of [main]. With best=True, one update that needs a pinned
 # version would stop all updates, so the block also sets best=False.
 dnf_conf=${root:-}/etc/dnf/dnf.conf
-removal="sed -i --follow-symlinks '/^# BEGIN nanny-ops/,/^# END nanny-ops/d' $dnf_conf"
+# awk: the file without the pins. Ansible and dnf config-manager may have put the administrator's settings into the block,
+# even into its list, so a comment has a copy of that list.
+# shellcheck disable=SC2016 # these are awk's
+awk_unpinned='/^# BEGIN nanny-ops/ { in_block = 1; next } /^# END nanny-ops/ { in_block = 0; next } /^\[/ { in_block = 0 }
+in_block && sub(/^# Pinned: /, "") { for (i = split($0, entry, ","); i > 0; i--) is_pin[entry[i]] = 1; next }
+in_block && /^best=False$/ { next }
+in_block && match($0, /^exclude(pkgs)?[ \t]*=/) {
+    key = substr($0, 1, RLENGTH); $0 = substr($0, RLENGTH + 1); gsub(/,/, " "); list = ""
+    for (i = 1; i <= NF; i++) if (!($i in is_pin)) list = list "," $i
+    if (list == "" && NF) next
+    $0 = key substr(list, 2)
+}
+{ print }'
+removal="own=\$(awk '$awk_unpinned' $dnf_conf) && printf '%s\\n' \"\$own\" >$dnf_conf"
 
 # Use the name of the program that "dnf" links to; asking it for its version would write logs.
 case $(readlink -f "$(command -v dnf)") in
@@ -11,14 +24,12 @@ case $(readlink -f "$(command -v dnf)") in
 esac
 
 without_pins() {
-    [ ! -e "$dnf_conf" ] || awk '/^# BEGIN nanny-ops/ { ours = 1; next } ours && /^# END nanny-ops/ { ours = 0; next }
-        ours && /^(#|exclude|best=False)/ { next } { ours = 0; print }' "$dnf_conf"
+    [ ! -e "$dnf_conf" ] || awk "$awk_unpinned" "$dnf_conf"
 }
-# Print the exclusions of the block, unless a later line with the same key replaces them.
-applied_block() {
-    [ ! -e "$dnf_conf" ] || awk -F '[ \t]*=[ \t]*' '/^\[/ { is_main = /^\[main\]/ } /^# (BEGIN|END) nanny-ops/ { ours = /BEGIN/ }
-        is_main && $1 ~ /^exclude(pkgs)?$/ { if (ours) { key = $1; list = $2 } else if ($1 == key) list = "" }
-        END { if (list != "") print list }' "$dnf_conf" | tr ',' '\n'
+# Print the exclusions that dnf obeys: a line replaces the earlier lines with the same key.
+applied_exclusions() {
+    [ ! -e "$dnf_conf" ] || awk -F '[ \t]*=[ \t]*' '/^\[/ { is_main = /^\[main\]/ }
+        is_main && $1 ~ /^exclude(pkgs)?$/ { list[$1] = $2 } END { for (key in list) print list[key] }' "$dnf_conf" | tr ', ' '\n'
 }
 # awk: the exclusion for a pin. It has no pattern for the architecture, since "1.el9.*" also matches the release 1.el9.1.
 # shellcheck disable=SC2016 # these are awk's
@@ -34,13 +45,13 @@ apply_pins() {
     [ -n "$key" ] || { echo "$dnf_conf has both exclude and excludepkgs; move your exclusions into one of them." >&2; return 1; }
     content=$(printf '%s\n' "$own" | LIST=$list awk -v key="$key" 'function block() {
             print "# BEGIN nanny-ops: held and faulty versions. Each patch rewrites this block."
-            print key "=" ENVIRON["LIST"] "\nbest=False\n# END nanny-ops"; is_written = 1 }
+            print "# Pinned: " ENVIRON["LIST"] "\n" key "=" ENVIRON["LIST"] "\nbest=False\n# END nanny-ops"; is_written = 1 }
         /^\[/ { if (is_main && !is_written) block(); is_main = /^\[main\]/ } { print }
         END { if (!is_main && !is_written) print "[main]"; if (!is_written) block() }')
     [ "$content" = "$(cat "$dnf_conf" 2>/dev/null)" ] || replace_file "$dnf_conf" "$content"
 }
 obeyed_pins() {
-    applied_block >"$work/pin-applied"
+    applied_exclusions >"$work/pin-applied"
     awk "$awk_exclusion"'FILENAME == ARGV[1] { applied[$0] = 1; next } NF && exclusion() in applied' "$work/pin-applied" -
 }
 # AlmaLinux and RHEL keep the versions between, of which dnf would take the newest that is not pinned.

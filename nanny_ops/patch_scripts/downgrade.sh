@@ -72,7 +72,7 @@ choose_saved() { # name, from, to, checksum
 }
 # Refuse to leave a package behind that was saved with these, and has got the same version of their source.
 check_whole_sources() {
-    package_sources >"$work/sources"
+    package_sources >"$work/sources" || fail 100 "the sources of the installed packages cannot be read. Nothing was changed."
     behind=$(sort -u "$work/used-sets" | while read -r folder; do printf '%s\n' "$folder"/*; done | name_saved | awk -F '\t' '
         FILENAME == ARGV[1] { version[$1] = $2; next }
         FILENAME == ARGV[2] { source[$1] = $2 " " $3; next }

@@ -99,6 +99,7 @@ obtain_package() { # name, version, file
 
 # Move the files of $work/fetched into their sets, as far as the budget reaches; they replace no other set.
 stock_fetched() {
+    [ -s "$work/fetched" ] || return 0
     package_sources | awk -F '\t' -v OFS='\t' 'FILENAME == "-" { if ($5 == "") set[$1] = $2 "_" $3; next }
         $1 in set { gsub(/[:\/]/, "=", set[$1]); print $0, set[$1] }' - "$work/fetched" >"$work/to-stock"
     : >"$work/new-sets"

@@ -2,9 +2,9 @@
 # The pins of dnf, zypper and apk. A record has them, and the package manager's own settings are written from it.
 #
 # A pin is "NAME VERSION", or "NAME =VERSION" for a package that a hold keeps at that version. A script provides:
-#   installed_versions  print name and version of each installed package, separated by a tab
+#   installed_versions  print name and version of each installed package, separated by a tab; false if there is none
 #   package_sources     as save.sh describes it
-#   is_older            whether the first version is older than the second
+#   is_older            whether the first version is older than the second; the exit code 2 means that this is unknown
 #   newer_versions      print "NAME VERSION" for the offered versions of some packages
 #   apply_pins          make the package manager obey the pins on stdin, and no others of ours
 #   obeyed_pins         print those of the pins on stdin that its settings have
@@ -21,7 +21,7 @@ hold_patterns() {
 }
 # Print "NAME =VERSION PATTERN" for the installed packages that a hold names.
 held_packages() {
-    hold_patterns >"$work/hold-patterns" && installed_versions >"$work/pin-versions" && [ -s "$work/pin-versions" ] || return
+    hold_patterns >"$work/hold-patterns" && installed_versions >"$work/pin-versions" || return
     awk 'FILENAME == ARGV[1] { text = $1; gsub(/[.+]/, "[&]", text); gsub(/[*]/, ".*", text); gsub(/[?]/, ".", text); expression[$1] = "^" text "$"; next }
         { for (pattern in expression) if ($1 ~ expression[pattern]) print $1, "=" $2, pattern }' "$work/hold-patterns" "$work/pin-versions"
 }
@@ -31,9 +31,14 @@ write_pins() (
     on_hold=$(held_packages) || exit
     pins=$(sort -u | while read -r name version; do
         [ -n "$version" ] || continue
-        present=$(awk -v name="$name" '$1 == name { print $2; exit }' "$work/pin-versions")
-        if [ -z "$present" ]; then $pins_absent; else is_older "$present" "$version"; fi && echo "$name $version"
-    done)
+        is_due=$pins_absent
+        # shellcheck disable=SC2013 # rpm may have several kernels
+        for present in $(awk -v name="$name" '$1 == name { print $2 }' "$work/pin-versions"); do
+            is_older "$present" "$version"
+            case $? in 0) is_due=true ;; 1) is_due=false && break ;; *) exit 1 ;; esac
+        done
+        ! $is_due || echo "$name $version"
+    done) || exit
     { printf '%s\n' "$pins" && printf '%s\n' "$on_hold" | cut -d ' ' -f 1,2; } | awk NF | sort -u | apply_pins || exit
     content=$(printf '%s\n' "$pins" | sed '/./!d; s/^/# pin /' && sed '/./!d; s/^/# hold /' "$work/hold-patterns")
     [ -n "$content" ] || { rm -f "$pin_record"; exit; }
@@ -42,7 +47,8 @@ write_pins() (
 )
 replace_file() { # file, content; the file keeps its mode, and a link stays one
     [ ! -L "$1" ] || set -- "$(readlink -f "$1")" "$2"
-    mkdir -p "${1%/*}" && { [ ! -e "$1" ] || cp -p "$1" "$1~nanny"; } && printf '%s\n' "$2" >"$1~nanny" && mv "$1~nanny" "$1" && return
+    mkdir -p "${1%/*}" && { [ ! -e "$1" ] || cp -p "$1" "$1~nanny"; } && printf '%s\n' "$2" >"$1~nanny" &&
+        sync "$1~nanny" && mv "$1~nanny" "$1" && return
     rm -f "$1~nanny"
     return 1
 }

@@ -71,10 +71,25 @@ restore_configuration() {
         rpm -qc "$name" | while read -r file; do
             [ "$(stat -c %Z "$file.rpmsave" 2>/dev/null || echo 0)" -ge "$since" ] || continue
             ! grep -q -x -F -e "$file" "$work/displaced" || continue
-            rpm -V --nodeps --noscripts "$name" | awk -v file="$file" '/^..5/ && $NF == file { exit 1 }' || continue
+            # Only the package's own content may be overwritten. "rpm -V" does not compare that of every file.
+            rpm -q --qf '[%{FILEDIGESTS} %{FILENAMES}\n]' "$name" | grep -q -x -F -e "$(digest <"$file" || echo none) $file" || continue
             mv "$file.rpmsave" "$file" && note warning text "rpm had moved your $file aside, which may have caused the failure. It is in use again."
         done
     done <"$work/since"
+}
+
+# rpm would also replace a *.rpmsave that is there, so each has a copy until the transaction has ended.
+copy_saved_configuration() {
+    stamp=$(date +%Y%m%d%H%M%S)
+    cut -f 1 "$work/plan" | while read -r name; do rpm -qc "$name"; done | sort -u | while read -r file; do
+        [ ! -f "$file.rpmsave" ] || { cp -p "$file.rpmsave" "$file.rpmsave.$stamp" && echo "$file.rpmsave"; }
+    done >"$work/copied"
+}
+drop_needless_copies() {
+    while read -r file; do
+        if sum=$(digest <"$file") && [ "$sum" = "$(digest <"$file.$stamp")" ]; then rm "$file.$stamp" && continue; fi
+        note warning text "rpm has replaced $file. Its earlier content is in $file.$stamp."
+    done <"$work/copied"
 }
 
 try_way_back() {
@@ -88,7 +103,9 @@ install_way_back() {
         : >"$work/unfinished"
         simulate_way_back || { echo "error: $obstacle" >>"$said.errors" && return; }
     fi
+    copy_saved_configuration
     run_way_back
     erase_unwanted
+    drop_needless_copies
     restore_configuration
 }

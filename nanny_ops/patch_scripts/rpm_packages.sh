@@ -33,10 +33,11 @@ package_sources() { # as save.sh describes it
     rpm -qa --qf "${rpm_format%??}\\t%{SOURCERPM}\\t%{SIZE}\\n" | by_name | awk -F '\t' -v OFS='\t' -v never="$never_saved" '
         sub(/\.(no)?src\.rpm$/, "", $4) && match($4, /-[^-]+-[^-]+$/) {
             source = substr($4, 1, RSTART - 1)
-            print $1, source, substr($4, RSTART + 1), int($5 / 1024), (source ~ never || $1 ~ /^kmod-|-kmp-/ ? "unsupported" : "") }'
+            print $1, source, substr($4, RSTART + 1), int($5 / 1024), (source ~ never || $1 ~ /^kmod-|-kmp-/ ? "unsupported" : "") }
+        END { exit !NR }'
 }
 installed_versions() {
-    rpm -qa --qf "$rpm_format" | by_name
+    rpm -qa --qf "$rpm_format" | by_name | sort | grep .
 }
 is_older() { # version, other version
     set -- "$(with_epoch "$1")" "$(with_epoch "$2")"
@@ -45,7 +46,7 @@ is_older() { # version, other version
         order=$(FIRST=${pair% *} SECOND=${pair#* } "${rpm_program:-/usr/bin/rpm}" --eval '%{lua: print(rpm.vercmp(os.getenv("FIRST"), os.getenv("SECOND")))}')
         [ "$order" = 0 ] || break
     done
-    [ "$order" = -1 ]
+    case $order in -1) ;; 0 | 1) return 1 ;; *) return 2 ;; esac
 }
 with_epoch() { # version
     case $1 in *:*) echo "$1" ;; *) echo "0:$1" ;; esac

@@ -3,7 +3,8 @@
 # downgrade. A source is saved as a whole or not at all, and no failure here stops the patch.
 #
 # A script provides:
-#   package_sources    print each installed package: name, source, version of the source, KiB, what forbids saving it
+#   package_sources    print each installed package: name, source, version of the source, KiB, what forbids saving it;
+#                      false if the list cannot be read
 #   update_origins     print name and origin for each upgrade of a plan; only "distribution" is downgraded unasked
 #   replaced_together  print the packages that have to go back together, each with the name of an installed one of them
 #   prepare_saving     get ready for the packages in $work/to-save

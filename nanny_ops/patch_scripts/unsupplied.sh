@@ -4,6 +4,10 @@
 # Software that came from a repository has lost its source, which is a fault. Software that was installed from a file
 # never had one, and is only named as not checked. So is a held package, whose version the admin has chosen.
 
+# awk: whether upgrades may have left an RPM package behind. Names such as libreoffice do not tell a library by themselves.
+awk_leftover='function is_leftover(name, is_automatic) { return name ~ /^(kernel(-|$)|gpg-pubkey$)/ || is_automatic && name ~ /^lib/ }
+'
+
 # The file has a line for each package: the name, a tab, and "lost" if the package came from a repository.
 report_unsupplied() { # file, command that holds a package, sentence on the likely cause or nothing
     lost_names=$(awk -F '\t' '$2 == "lost" { print $1 }' "$1" | some_names)

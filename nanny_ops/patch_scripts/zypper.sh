@@ -80,7 +80,7 @@ fi
 lock_out() { # print locks for the names on stdin, in the format of the locks file
     sed 's/.*/\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: &\n/' | sed 's/\.\('"$native"'\|i[3-6]86\|noarch\)$//'
 }
-if obeys_pins; then cat "$locks"; else without_pins; fi >"$work/locks" 2>/dev/null
+if obeys_pins && [ -e "$locks" ]; then cat "$locks"; else without_pins; fi >"$work/locks" || fail 100 "$locks cannot be read, so its locks are unknown."
 sed -n 's/^solvable_name: *//p' "$work/locks" | tee "$work/held" >"$work/locked"
 exclude_for_node
 exclude_vendors
@@ -190,17 +190,20 @@ list_release_offers() { # package
     elements "$said" | awk -v OFS='\t' "$(attribute)"'/^<solvable / && attribute("repository") !~ /^(\(System Packages\)|@System)$/ {
         print attribute("edition"), attribute("repository") }' >"$work/release-offers"
 }
-# The history names the repository of each package. Upgrades leave old libraries and kernels behind, which do not count.
+# The history names the repository of each package. The status "i+" would not do as the mark, since a lock hides it.
 report_lost_sources() {
     [ -z "$incomplete" ] && [ ! -d "$work/repos" ] || return 0
     zypper_ --no-refresh packages --orphaned || { sources_unread && return; }
-    for file in "$root"/var/log/zypp/history*; do
+    for file in "$marks" "$root"/var/log/zypp/history*; do
         case $file in *.xz) xz -d -c "$file" ;; *.gz) gzip -d -c "$file" ;; *) cat "$file" ;; esac
-    done 2>/dev/null | awk -F '|' -v OFS='\t' 'FILENAME == ARGV[1] { held[$1] = 1; next }
-        FILENAME != ARGV[3] { if ($2 == "install" && $7 !~ /^_tmpRPMcache_|^$/) had[$3] = 1; next }
-        /^i/ && gsub(/ /, "") && $3 !~ /^(lib|kernel)/ { print $3, (($3 in had) && !($3 in held) ? "lost" : "") }
+    done 2>/dev/null | awk -F '|' -v OFS='\t' "$awk_leftover"'FILENAME == ARGV[1] { held[$1] = 1; next }
+        FILENAME != ARGV[3] { if (NF == 1) automatic[$1] = 1; else if ($2 == "install" && $7 !~ /^_tmpRPMcache_|^$/) had[$3] = 1; next }
+        /^i/ && gsub(/ /, "") && !is_leftover($3, $3 in automatic) { print $3, (($3 in had) && !($3 in held) ? "lost" : "") }
     ' "$work/held" - "$said" >"$work/unsupplied"
     report_unsupplied "$work/unsupplied" 'zypper addlock PACKAGE'
+}
+cannot_list_patches() {
+    fail 100 "zypper cannot list patches$(describe_cause "$said" "$said.errors")."
 }
 list_updates() { # writes $work/available
     list_offered
@@ -208,20 +211,20 @@ list_updates() { # writes $work/available
     report_lost_sources
 
     # Which repositories publish patches at all.
-    zypper_ --no-refresh patches
+    zypper_ --no-refresh patches || cannot_list_patches
     awk -F '|' '/\|/ && $3 !~ /Category/ { gsub(/^ +| +$/, "", $1); print $1 }' "$said" | sort -u >"$work/telling"
     has_security=false
     if [ -s "$work/telling" ]; then has_security=true; fi
     require_advisories
 
     # The packages of needed security patches: a patch conflicts with the versions that it replaces.
-    zypper_ --no-refresh list-patches --category security
+    zypper_ --no-refresh list-patches --category security || cannot_list_patches
     elements "$said" | awk "$(attribute)"'/^<update .*kind="patch"/ && attribute("category") == "security" { print attribute("name") }' |
         sort -u >"$work/patches"
     : >"$work/security"
     if [ -s "$work/patches" ]; then
         # shellcheck disable=SC2046 # a patch's name holds no blank
-        zypper_ --no-refresh info --type patch $(cat "$work/patches")
+        zypper_ --no-refresh info --type patch $(cat "$work/patches") || cannot_list_patches
         awk '{ for (i = 2; i <= NF; i++) if ($i == "<" || $i == "&lt;") {
             sub(/\.(noarch|i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", $(i - 1)); print $(i - 1) } }' "$said" |
             sort -u >"$work/security"

@@ -50,10 +50,10 @@ with_way_back() { # options
 simulate_files() {
     with_way_back --dry-run && summary | cut -f 1-3
 }
-# zypper marks each named package as wanted by the user.
+# The packages that were installed as dependencies. zypper takes each named package out of this list.
+marks=$root/var/lib/zypp/AutoInstalled
 run_way_back() {
-    marks=$root/var/lib/zypp/AutoInstalled
-    [ ! -f "$marks" ] || cp -p "$marks" "$work/marks"
+    automatic=$(cat "$marks" 2>/dev/null) || automatic=''
     with_way_back
-    [ ! -f "$work/marks" ] || cp -p "$work/marks" "$marks"
+    [ -z "$automatic" ] || replace_file "$marks" "$automatic"
 }

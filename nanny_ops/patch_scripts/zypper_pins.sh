@@ -19,14 +19,16 @@ removal="sed -i --follow-symlinks -E '/./{H;\$!d};x;/\\ncomment: nanny-ops(\\n|\
 
 # zypper keeps the comment of a lock when it rewrites the file, but no other marks.
 without_pins() {
-    [ ! -r "$locks" ] || awk -v RS= '!/(^|\n)comment: nanny-ops(\n|$)/ { print "\n" $0 }' "$locks"
+    [ ! -e "$locks" ] || awk -v RS= '!/(^|\n)comment: nanny-ops(\n|$)/ { print "\n" $0 }' "$locks"
 }
 apply_pins() {
     ours=$(awk "$awk_plain_name"'!seen[plain_name($1), $2]++ { print "\ntype: package" ($2 ~ /^=/ ? "" : "\nversion: == " $2)
         print "match_type: exact\ncase_sensitive: on\nsolvable_name: " plain_name($1) "\ncomment: nanny-ops" }')
-    [ -n "$ours" ] || grep -q -s -x 'comment: nanny-ops' "$locks" || return 0
     content=$(without_pins && printf '%s\n' "$ours") || return
-    [ "$content" = "$(cat "$locks" 2>/dev/null)" ] || replace_file "$locks" "$content"
+    [ -n "$ours" ] || grep -q -s -x 'comment: nanny-ops' "$locks" || return 0
+    # Without the empty line, a lock that is appended to the file would become a part of ours.
+    [ "$content" = "$(cat "$locks" 2>/dev/null)" ] || replace_file "$locks" "$content
+"
 }
 obeyed_pins() {
     [ ! -r "$locks" ] || awk -v RS= '/(^|\n)comment: nanny-ops(\n|$)/ { version = "="

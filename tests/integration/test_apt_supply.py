@@ -42,18 +42,22 @@ def test_software_that_came_from_a_repository_has_lost_its_source_without_it(roo
     assert warnings(root.patch("--dry-run")[2]) == {"not_checked": "tool, web (in no repository)"}
 
 
-def test_a_disabled_source_is_named_and_a_failing_one_is_not_called_lost(root: Root) -> None:
+def test_a_disabled_source_is_only_a_hint_and_a_failing_one_is_not_called_lost(root: Root) -> None:
     mirror(root)
-    install(root, Deb("shop", "1"))
     publish(root, "vendor", [Deb("shop", "1")])
+    assert root.run("apt-get update && apt-get -y install shop").exit_code == 0
+    install(root, Deb("tool", "1"))
     root.run("mv /srv/vendor /srv/away")
     code, _, notes = root.patch("--dry-run")
     assert (code, warnings(notes)) == (4, {})
 
     root.write(VENDOR_LIST, f"# {root.read(VENDOR_LIST)}")
-    (caution,) = root.patch("--dry-run")[2].cautions
-    assert (caution.code, caution.subject) == ("repository_missing", "shop")
-    assert f"A repository is disabled in {VENDOR_LIST}." in caution.text
+    notes = root.patch("--dry-run")[2]
+    assert warnings(notes) == {"repository_missing": "shop", "not_checked": "tool (in no repository)"}
+    assert [one.code for one in notes.cautions if VENDOR_LIST in one.text] == ["repository_missing"]
+
+    root.run("apt-get -y remove shop")
+    assert warnings(root.patch("--dry-run")[2]) == {"not_checked": "tool (in no repository)"}
 
 
 @pytest.mark.parametrize(

@@ -80,7 +80,6 @@ _APT_MARK = r"""#!/bin/sh
 S=%(state)s
 echo "$*" >>"$S/marks"
 case $1 in
-    showhold) cat "$S/hold" ;;
     auto) shift && printf '%%s\n' "$@" >"$S/marked" ;;
 esac
 """
@@ -138,7 +137,6 @@ FILES = {
     "status-after": STATUS,
     "upgrade": UPGRADE,
     "auto": "Package: libc6\nArchitecture: amd64\nAuto-Installed: 1\n\n",
-    "hold": "",
     "policy": "",
     "records": "Package: bash\nVersion: 5.2-2\nArchitecture: amd64\nSize: 4711\n\n",
     "upgradable": "",
@@ -505,7 +503,7 @@ def test_lock_listed_by_the_kernel_blocks_without_calling_apt(debian):
 @pytest.mark.rows("F17")
 @pytest.mark.parametrize("release", sorted(path.name for path in GOLDEN.iterdir() if path.is_dir()))
 def test_apt_parses_skipped_packages_and_reasons_for_each_release(debian, release):
-    for name in ("upgrade", "hold", "upgradable"):
+    for name in ("upgrade", "upgradable"):
         debian.set(name, (GOLDEN / release / f"{name}.txt").read_text())
     done = debian.run("--dry-run")
     left = [[one.name, one.old_version, one.version, one.why] for one in read(done.stdout).left]

@@ -43,7 +43,7 @@ echo "$1 $2" >>calls
 """
 SETUP = f"""
 folder=$work; . "{FOLDER}/common.sh"; trap - EXIT; root=$folder work=$folder/work PATH=$folder/bin:$PATH
-for part in next_boot boot_report loaded_code services init_scripts apt_inventory apt_report; do
+for part in next_boot boot_report loaded_code services init_scripts apt_policy apt_inventory apt_report; do
     . "{FOLDER}/$part.sh"
 done
 self=apt.sh name_pattern='.*' partly='' database=$root/dpkg

@@ -71,7 +71,7 @@ def origins(awk: Path, work: Path, cases: dict[str, str], number: str, codename:
     (work / "policy").write_text("\n".join(policy) + "\n")
     (work / "plan").write_text("".join(plan))
     release = f"release() {{ case $1 in VERSION_ID) echo {number} ;; VERSION_CODENAME) echo {codename} ;; esac; }}"
-    lines = call(awk, ("save", "apt_origin"), f'{release}\nupdate_origins "$work/plan"', work)
+    lines = call(awk, ("save", "apt_policy", "apt_origin"), f'{release}\nupdate_origins "$work/plan"', work)
     return {case: line.split("\t")[1] for case, line in zip(cases, lines, strict=True)}
 
 

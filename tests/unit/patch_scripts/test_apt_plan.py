@@ -10,7 +10,17 @@ from tests.unit.patch_scripts.apt_parts import call
 
 pytestmark = pytest.mark.safeguard
 
-PARTS = ("versions", "apt_get", "apt_cause", "apt_index", "apt_cache", "apt_state", "apt_version", "apt_plan")
+PARTS = (
+    "versions",
+    "apt_get",
+    "apt_cause",
+    "apt_index",
+    "apt_policy",
+    "apt_cache",
+    "apt_state",
+    "apt_version",
+    "apt_plan",
+)
 PARTS += ("node", "apt_report", "apt_removal", "apt_replacement", "apt_blocked", "apt_preferences")
 #: The state that ``apt.sh`` sets up before it plans.
 SETUP = f"""

@@ -50,7 +50,8 @@ def lacking(
     text = f"view_lost=false has_security={str(has_security).lower()}; report_missing_repositories"
     files |= {"etc/os-release": system, "dead": dead}
     return [
-        one.subject for one in cautions(printed(awk, folder, ("apt_cause", "apt_source", "apt_supply"), text, files))
+        one.subject
+        for one in cautions(printed(awk, folder, ("apt_cause", "apt_source", "apt_policy", "apt_supply"), text, files))
     ]
 
 

@@ -37,4 +37,6 @@ def test_a_package_has_a_source_if_its_next_update_would_come_from_one(
     awk: Path, tmp_path: Path, installed: str, versions: dict[str, str], has_source: bool
 ) -> None:
     files = {"policy": table(installed, versions), "etc/os-release": DEBIAN}
-    assert printed(awk, tmp_path, ("apt_unsupplied",), "unsupplied", files) == ([] if has_source else ["app"])
+    assert printed(awk, tmp_path, ("apt_policy", "apt_unsupplied"), "unsupplied", files) == (
+        [] if has_source else ["app"]
+    )

@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+_MARKS = {".plain": "%config", ".conf": "%config(noreplace)", ".unverified": "%config(noreplace) %verify(not md5)"}
+
 
 @dataclass(frozen=True)
 class Package:
@@ -54,8 +56,7 @@ def spec(package: Package) -> str:
     listed = []
     for path, content in package.files.items():
         lines += [f"install -D /dev/stdin %{{buildroot}}{path} <<'END'", content, "END"]
-        mark = "%config" if path.endswith(".plain") else "%config(noreplace)" if path.endswith(".conf") else ""
-        listed.append(f"{mark} {path}")
+        listed.append(f"{_MARKS.get(Path(path).suffix, '')} {path}")
     if package.kib:
         lines += [f"head -c {package.kib}K /dev/urandom | install -D /dev/stdin %{{buildroot}}/usr/lib/{package.name}"]
         listed.append(f"/usr/lib/{package.name}")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.integration.downgrades.managers.guest import Guest, each
+from tests.integration.downgrades.managers.guest import RPM, Guest, each
 from tests.integration.downgrades.managers.packages import Package
 
 pytestmark = pytest.mark.lxc
@@ -22,3 +22,13 @@ def test_a_package_that_no_repository_offers_is_a_fault_until_it_is_held(guest: 
     assert warnings(guest) == {"repository_missing": "shop"}
     guest.sh(f"{guest.manager.hold} shop")
     assert warnings(guest) == {"not_checked": "shop (in no repository)"}
+
+
+@each(*RPM)
+def test_only_a_library_that_came_as_a_dependency_is_a_leftover(guest: Guest) -> None:
+    guest.offer(Package("libold", 1), Package("runtime", 1))
+    guest.install(Package("libreoffice", 1, needs={"libold": 1, "runtime": 1}), Package("kernelcare", 1))
+    guest.withdraw("libold")
+    assert warnings(guest) == {}
+    guest.withdraw("libreoffice", "kernelcare", "runtime")
+    assert warnings(guest) == {"repository_missing": "kernelcare, libreoffice, runtime"}

@@ -131,6 +131,36 @@ def test_an_edited_file_that_rpm_has_moved_aside_is_in_use_again(guest: Guest) -
 
 
 @each(*RPM)
+def test_both_edited_files_stay_if_the_admin_has_also_edited_the_file_of_the_update(guest: Guest) -> None:
+    guest.install(Package("shop", 1, files={"/etc/shop.plain": "first"}))
+    guest.patch("--save-packages")
+    guest.sh("echo earlier >/etc/shop.plain")
+    guest.offer(Package("shop", 2, files={"/etc/shop.plain": "second"}))
+    patch = guest.patch("--save-packages")
+    guest.sh("echo later >/etc/shop.plain")
+    down = guest.patch(*back(patch, "shop"))
+    assert (down.code, guest.sh("cat /etc/shop.plain*").split()) == (0, ["later", "earlier"]), down.stdout
+    assert any("rpm has replaced /etc/shop.plain.rpmsave" in note for note in down.notes.notes)
+
+
+@each(*RPM)
+def test_an_edited_file_is_not_overwritten_although_rpm_does_not_verify_it(guest: Guest) -> None:
+    shop = Package("shop", 1, files={"/etc/shop.unverified": "default"})
+    patch = patched(guest, [shop], [replace(shop, revision=2)])
+    guest.sh("echo earlier >/etc/shop.unverified.rpmsave; echo mine >/etc/shop.unverified")
+    down = guest.patch(*back(patch, "shop"))
+    assert (down.code, guest.sh("cat /etc/shop.unverified*").split()) == (0, ["mine", "earlier"]), down.stdout
+
+
+@each(*DNF)
+def test_a_package_on_a_further_line_of_the_admins_exclusions_is_held(guest: Guest) -> None:
+    patch = patched(guest, [Package("shop", 1)], [Package("shop", 2)])
+    guest.write("etc/dnf/dnf.conf", "[main]\nexclude=other\n  shop\n")
+    down = guest.patch(*back(patch, "shop"))
+    assert (down.code, guest.revisions()) == (9, {"shop": "2"}), down.stdout
+
+
+@each(*RPM)
 def test_a_renamed_package_returns_in_the_place_of_its_successor(guest: Guest) -> None:
     patch = patched(guest, [Package("till", 1), Package("more", 1)], [Package("register", 2, obsoletes="till")])
     assert {name: one.source for name, one in patch.notes.saved.items()} == {"till": "till", "register": "till"}

@@ -132,7 +132,6 @@ class ActionModule(ActionBase):
             "failed": not succeeded,
             "msg": "%s: %s" % (operation["outcome"], operation["reason"]),
             "order": operation,
-            "operation": operation,
             "rebooted": rebooted,
             "diff": diff_of(operation),
         }

@@ -48,8 +48,11 @@ class ActionModule(ActionBase):
         result = super().run(tmp, task_vars)
         _spec, arguments = self.validate_argument_spec({"hosts": {"type": "list", "elements": "str", "required": True}})
         dry_runs, rollouts = {}, []
+        delegated = self._task.copy(exclude_tasks=True)
         for host in arguments["hosts"]:
-            options = _options(host, self._values(host))
+            if host not in task_vars["hostvars"]:
+                raise AnsibleActionFail("The inventory has no host %s." % host)
+            options = _options(host, self._values(delegated, host))
             if self._task.check_mode or options.get("mode") == "dry-run":
                 dry_runs[host] = {name: options[name] for name in DRY_RUN if name in options}
             elif same := next((rollout for rollout in rollouts if rollout["options"] == options), None):
@@ -58,13 +61,13 @@ class ActionModule(ActionBase):
                 rollouts.append({"hosts": [host], "options": options})
         return {**result, "changed": False, "dry_runs": dry_runs, "rollouts": rollouts}
 
-    def _values(self, host):
+    def _values(self, task, host):
         """Return those of :data:`VARIABLES` that are set, as a task of this host would see them."""
+        # hostvars lacks the variables of the play and of import_playbook; the variables of a delegated task have them.
+        task.delegate_to = host
         manager = self._task.get_variable_manager()
-        # hostvars lacks the variables of the play and of import_playbook, and Ansible has no public way to a host.
-        if (found := manager._inventory.get_host(host)) is None:
-            raise AnsibleActionFail("The inventory has no host %s." % host)
-        variables = manager.get_vars(play=self._task.get_play(), host=found, task=self._task)
+        found, _name = manager.get_delegated_vars_and_hostname(self._templar, task, {"inventory_hostname": host})
+        variables = found["ansible_delegated_vars"][host]
         facts.check(variables, host)
         pairs = ", ".join("'%s': %s | default(omit)" % (name, name) for name in VARIABLES if name in variables)
         if not pairs:

@@ -161,7 +161,7 @@ order:
   description: The result, in the same format as from M(nanny.ops.order).
   returned: always
   type: dict
-  contains: &fields
+  contains:
     id:
       description: Always null, since the run is not stored.
       type: str
@@ -218,11 +218,6 @@ order:
       type: dict
       returned: always
       sample: {reboot_required: false}
-operation:
-  description: The former name of RV(order).
-  returned: always
-  type: dict
-  contains: *fields
 rebooted:
   description: Whether the target was rebooted and is up again.
   returned: always

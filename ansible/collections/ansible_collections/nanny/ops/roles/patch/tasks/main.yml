@@ -28,7 +28,6 @@
     - name: Save the result
       ansible.builtin.set_fact:
         patch_order: "{{ patch_result.order | default(patch_unknown) }}"
-        patch_operation: "{{ patch_result.order | default(patch_unknown) }}" # its former name
       vars:
         patch_unknown:
           target: "{{ inventory_hostname }}"
