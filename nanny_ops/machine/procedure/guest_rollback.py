@@ -216,7 +216,9 @@ class GuestRollback:
                 f"The {guest} would not start after the rollback, since its snapshot needs the file {missing}. Put "
                 "that file back; or stop the guest, roll it back, and remove the file from its configuration."
             )
-        if is_running and (lacking := start_needs.missing(api, guest, conf)):
+        # Only root's lists prove that something is gone, since a token's lists of bridges and mappings are filtered.
+        is_in_doubt = is_running and start_needs.missing(api, guest, conf)
+        if is_in_doubt and (lacking := start_needs.missing(self.root, guest, conf)):
             raise RollbackUnsafe(
                 f"The {guest} would not start after the rollback, since its snapshot needs {lacking}, which the node "
                 "lacks. Put that back; or stop the guest, roll it back, and correct its configuration."

@@ -7,6 +7,7 @@ from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.shape import guest as guest_shape
 from nanny_ops.lab.pve.state.draft import gateway
 from nanny_ops.lab.pve.state.node import Node
+from nanny_ops.lab.pve.state.setting import bridge_path
 
 DOMAIN = "example.org"
 
@@ -30,8 +31,12 @@ def _interfaces(node: Node) -> dict[str, Row]:
 
 
 def listing(api: Api, call: Call) -> Any:
-    """Return the interfaces of a node, or those of one type."""
-    interfaces = _interfaces(api.cluster.nodes[call.node])
+    """Return the interfaces of a node, or those of one type. A bridge that the caller may not see is left out."""
+    interfaces = {
+        name: row
+        for name, row in _interfaces(api.cluster.nodes[call.node]).items()
+        if row["type"] != "bridge" or call.caller.may_any(bridge_path(f"bridge={name}"), ("SDN.Audit", "SDN.Use"))
+    }
     wanted = call.text("type").removeprefix("any_").removeprefix("local_")
     return api.shuffled([row | {"iface": name} for name, row in interfaces.items() if wanted in {"", row["type"]}])
 

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from nanny_ops.lab.pve.state.cluster import Pool
-from tests.unit.lab.pve.pretended import AUDITOR, NOW, asking
+from tests.unit.lab.pve.pretended import AUDITOR, LIMITED, NOW, asking
 
 
 @pytest.mark.rows("PVE-09")
@@ -40,6 +40,13 @@ def test_interfaces_are_looked_up_by_name() -> None:
     assert asked.get("/nodes/pve1/network/vmbr0")["address"] == "192.0.2.11"
     assert [row["iface"] for row in asked.get("/nodes/pve1/network?type=bridge")] == ["vmbr0"]
     assert asked.refusal("GET", "/nodes/pve1/network/eth9")[0] == 400
+
+
+def test_a_bridge_is_listed_only_with_a_privilege_on_it() -> None:
+    asked = asking()
+    assert {row["iface"] for row in asked.get("/nodes/pve1/network", AUDITOR)} == {"eth0", "vmbr0"}
+    assert [row["iface"] for row in asked.get("/nodes/pve1/network", LIMITED)] == ["eth0"]
+    assert asked.get("/nodes/pve1/network?type=any_bridge", LIMITED) == []
 
 
 def test_time_is_the_labs_own() -> None:

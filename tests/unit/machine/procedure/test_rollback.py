@@ -1,7 +1,8 @@
 """Going back to the snapshot, tried again where a lock is in the way."""
 
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -235,6 +236,31 @@ def test_a_file_that_is_there_or_cannot_be_listed_prevents_no_rollback(tmp_path:
     play = Play(tmp_path, PLAN, GuestNode(conf={"hookscript": volume}, backups=[{"volid": "store:snippets/hook.sh"}]))
     rollback.roll_back(replace(prepared(play), root=play.node))
     assert play.node.disk == {"app": "1"}
+
+
+@dataclass
+class WithList(GuestNode):
+    """A node that gives one answer for its bridges and its mappings."""
+
+    rows: list[dict[str, str]] = field(default_factory=list)
+
+    def get(self, path: str, /, **parameters: Any) -> Any:
+        return self.rows if path.endswith(("/network", "/mapping/pci")) else super().get(path, **parameters)
+
+
+@pytest.mark.parametrize("is_there", [True, False])
+@pytest.mark.parametrize("conf", [{"net0": "bridge=hidden9"}, {"hostpci0": "mapping=hidden9"}], ids=str)
+def test_what_the_token_may_not_see_prevents_a_rollback_only_if_it_is_gone(
+    tmp_path: Path, conf: dict[str, str], *, is_there: bool
+) -> None:
+    play = Play(tmp_path, PLAN, WithList(conf=conf))
+    context = replace(prepared(play), root=WithList(rows=[{"iface": "hidden9", "id": "hidden9"}] if is_there else []))
+    if is_there:
+        rollback.roll_back(context)
+        assert play.node.disk == {"app": "1"}
+    else:
+        assert "hidden9" in str(failure_of(context))
+        assert changes(play) == []
 
 
 def test_no_rollback_is_left_to_the_rollout_for_a_guest_that_was_destroyed(tmp_path: Path) -> None:
