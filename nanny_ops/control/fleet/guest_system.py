@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import lru_cache
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
@@ -41,9 +42,14 @@ def with_checked(reported: Sequence[str], checked: Mapping[str, Any]) -> list[st
     system = checked.get("system") or {}
     if not system.get("id"):
         return list(reported)
-    if named(reported) and script_for([system["id"]])[0] != script_for(reported)[0]:
-        return list(reported)
-    return [f"{system['id']}:{system.get('version', '')}", *reported]
+    return list(_with_found(system["id"], system.get("version", ""), *reported))
+
+
+@lru_cache(maxsize=256)  # the overview asks for each guest, and a fleet has few systems
+def _with_found(name: str, version: str, *reported: str) -> tuple[str, ...]:
+    if named(reported) and script_for([name])[0] != script_for(reported)[0]:
+        return reported
+    return f"{name}:{version}", *reported
 
 
 def unknown_reason(tx: Tx, guest: Guest) -> str:

@@ -26,7 +26,7 @@ NAME = re.compile(rf"[a-z0-9][a-z0-9._-]{{0,{MAX_SCRIPT_NAME - 1}}}")
 def ship(tx: Tx, now: datetime) -> None:
     """Store the versions that are shipped with this release, if missing."""
     known = {script.id for script in script_store.shipped(tx)}
-    for script_id, name, content, checksum in shipped_scripts():
+    for script_id, name, checksum in shipped_scripts():
         if script_id not in known:
             script_store.add(
                 tx,
@@ -35,7 +35,7 @@ def ship(tx: Tx, now: datetime) -> None:
                     team_id=None,
                     name=name,
                     description=f"Upgrades packages with {name}.",
-                    content=content,
+                    content=shipped.content(name),
                     sha256=checksum,
                     shipped=True,
                     families=list(SERVED[name]),
@@ -45,10 +45,10 @@ def ship(tx: Tx, now: datetime) -> None:
 
 
 @cache
-def shipped_scripts() -> tuple[tuple[str, str, bytes, str], ...]:
-    """Return id, name, content and SHA-256 of each shipped script."""
+def shipped_scripts() -> tuple[tuple[str, str, str], ...]:
+    """Return id, name and SHA-256 of each shipped script."""
     digests = shipped.digests().items()
-    return tuple((identifier(name, sha256), name, shipped.content(name), sha256) for name, sha256 in digests)
+    return tuple((identifier(name, sha256), name, sha256) for name, sha256 in digests)
 
 
 def add(tx: Tx, person: Person, upload: ScriptUpload, now: datetime) -> tuple[Script, bool]:

@@ -48,7 +48,7 @@ def adopt(tx: Tx, signer: Signer, now: datetime) -> None:
             tx,
             Key(key_pk, signer.key_id, None, signer.public_key, OWN_NAME, is_control_plane=True, added_at=now),
         )
-    own = {script_id: checksum for script_id, _, _, checksum in shipped_scripts()}
+    own = {script_id: checksum for script_id, _, checksum in shipped_scripts()}
     for script_id, checksum in signature_store.unsigned(tx, key_pk):
         if is_new or own.get(script_id) == checksum:
             signature_store.add(tx, script_id, key_pk, signer.sign(script_message(script_id, checksum)), now)

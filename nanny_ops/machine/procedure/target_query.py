@@ -49,7 +49,7 @@ MAX_OUTPUT = 4096
 #: Extra seconds for each program, to end it after its time limit.
 MARGIN = 6
 #: Maximum size of the outputs of a call in bytes; see :data:`nanny_ops.machine.targets.target.COMMAND_CAP`.
-MAX_RESULTS = 560 * 1024
+MAX_RESULTS = 1072 * 1024
 #: Exit code of ``timeout`` when the time limit was reached.
 _TIMEOUT_EXIT = 124
 

@@ -26,7 +26,7 @@ MARGIN = 30.0
 #: Seconds beyond those of a short command, for ``pct`` itself.
 COMMAND_MARGIN = 10.0
 #: Bytes of each stream of a short command that are kept.
-COMMAND_CAP = 576 * 1024
+COMMAND_CAP = 1088 * 1024
 #: Bytes of arguments for a command. Linux takes 2 MiB with the usual stack, and 128 KiB in one argument. The API of the
 #: QEMU guest agent accepts only 64 KiB after encoding.
 MAX_ARGUMENTS, MAX_ARGUMENTS_OF_VM = 200_000, 19_000

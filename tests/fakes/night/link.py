@@ -14,6 +14,7 @@ from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.patching import result
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import NannyError, Rejected, Unreachable
+from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.agents.recovery import LostOrders
 from nanny_ops.protocol.operation import Ack, AckAnswer
 from nanny_ops.protocol.patch import ResultMetadata
@@ -89,5 +90,6 @@ def _granted(reply: leases.Reply) -> AckAnswer:
 
 
 def _script(script_id: str, what: str) -> bytes:
-    content, sha256 = next(row[2:] for row in scripts.shipped_scripts() if row[0] == script_id)
+    name, sha256 = next((row[1], row[-1]) for row in scripts.shipped_scripts() if row[0] == script_id)
+    content = shipped.content(name)
     return content if what == "script" else msgspec.json.encode({"sha256": sha256})

@@ -20,7 +20,7 @@ rows=$(dpkg-query -W -f "\${db:Status-Status} $1") &&
     printf '%s\n' "$rows" | sed '/^not-installed /d; /^config-files /d; s/^[^ ]* //'
 """
 _SAVED = 'for file in "$2"/*/*.deb; do [ ! -f "$file" ] || dpkg-deb --showformat="$1" -W "$file"; done; exit 0'
-#: Bytes of each output; that is enough for about 2000 packages.
+#: Bytes of each output; that is enough for about 2000 packages, and both fit into one call.
 MAX_OUTPUT = 540_000
 
 

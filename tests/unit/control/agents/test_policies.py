@@ -74,7 +74,7 @@ async def test_order_is_rejected_when_a_fresh_node_policy_forbids_it(
 async def test_a_policy_that_pins_an_earlier_shipped_script_is_told_what_to_add(
     database: Database, now: datetime
 ) -> None:
-    (sha256,) = (sha256 for _, name, _, sha256 in scripts.shipped_scripts() if name == "apt")
+    (sha256,) = (sha256 for _, name, sha256 in scripts.shipped_scripts() if name == "apt")
     await tell(database, now, scripts=["0" * 64])
     with pytest.raises(Conflict, match=rf'/p.toml\)\. An upgrade .* add "{sha256}" to the list scripts'):
         order(database, now)

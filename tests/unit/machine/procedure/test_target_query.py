@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.downgrade import dependencies
 from nanny_ops.machine.procedure.target_query import MAX_OUTPUT, Query, QueryResult
 from nanny_ops.machine.targets.target import MAX_ARGUMENTS_OF_VM, Host
 
@@ -76,6 +77,21 @@ def test_a_round_that_is_too_long_is_asked_in_several() -> None:
     assert [one.output.split()[0] for one in found] == [str(number) for number in range(10)]
     assert len(sizes) > 1
     assert max(sizes) < 64_000 / 3
+
+
+def test_the_relations_of_all_packages_fit_into_one_call() -> None:
+    calls = []
+
+    class Counted(Host):
+        def command(self, argv, seconds):
+            calls.append(argv)
+            return super().command(argv, seconds)
+
+    sizes = [query.max_output for query in dependencies.queries()]
+    full = [Query(argv=["head", "-c", str(size), "/dev/zero"], seconds=60, max_output=size) for size in sizes]
+    found = target_query.run_queries(Counted(), full)
+    assert [(one.code, len(one.output)) for one in found] == [(0, size) for size in sizes]
+    assert len(calls) == 1
 
 
 def test_a_child_that_ignores_sigterm_ends_with_its_hanging_query(tmp_path: Path) -> None:
