@@ -505,6 +505,8 @@ def test_lock_listed_by_the_kernel_blocks_without_calling_apt(debian):
 def test_apt_parses_skipped_packages_and_reasons_for_each_release(debian, release):
     for name in ("upgrade", "upgradable"):
         debian.set(name, (GOLDEN / release / f"{name}.txt").read_text())
+    held = (GOLDEN / release / "hold.txt").read_text().split()
+    debian.set("status", STATUS + "".join(f"{name}\t3.0.1-1\thold ok installed\n" for name in held))
     done = debian.run("--dry-run")
     left = [[one.name, one.old_version, one.version, one.why] for one in read(done.stdout).left]
     found = {"left": left, "list": [[one["name"], one["version"], one["security"]] for one in listed(done)]}
