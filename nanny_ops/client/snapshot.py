@@ -48,7 +48,7 @@ class SnapshotCalls(Calls):
         if not preview.agent_id:
             raise Conflict(preview.refusal)
         body = {"kind": "rollback", "agent_id": preview.agent_id, "vmid": preview.vmid, "snapshot": preview.snapshot}
-        body |= {"emergency": emergency} if emergency else {}
+        body["emergency"] = emergency
         headers = {"Idempotency-Key": key} if key else {}
         answer = self._send("POST", "/api/orders", body=body, headers=headers, repeatable=bool(key))
         return self._record(wire_order.Order, self._json(answer))

@@ -24,8 +24,8 @@ from nanny_ops.protocol.text import text_file, toml_file
 
 PREFIX = "NANNY_"
 _PRIVATE_NETWORKS = tuple(map(ipaddress.ip_network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7")))
-#: Names of models that a server on the site passes on: those of TensorZero, and the cloud models of Ollama.
-_RELAYED_MODEL = re.compile(r"^tensorzero::|[:-]cloud$", re.IGNORECASE)
+#: Ollama's port, and the names of the models that Ollama passes on to its cloud.
+_OLLAMA_PORT, _CLOUD_MODEL = 11434, re.compile(r"[:-]cloud$", re.IGNORECASE)
 
 
 def _check_url(url: str, example: str) -> str:
@@ -120,15 +120,16 @@ class ModelSettings(BaseModel):
     def is_local(self) -> bool:
         """Return whether the model is known to run on the site.
 
-        A private address may be a gateway to a hosted model. An API key, Anthropic's API and some names suggest one.
+        Any other server at a private address may be a gateway to a hosted model, so only Ollama counts.
         """
         if self.provider == "scripted":
             return True
         has_key = self.api_key.get_secret_value().strip() or self.api_key_file
-        if self.provider != "openai" or has_key or _RELAYED_MODEL.search(self.model.strip()):
+        if self.provider != "openai" or has_key or _CLOUD_MODEL.search(self.model.strip()):
             return False
         try:
-            return _is_on_site(urlsplit(self.base_url).hostname or "")
+            url = urlsplit(self.base_url)
+            return url.port == _OLLAMA_PORT and _is_on_site(url.hostname or "")
         except ValueError:  # brackets without an IPv6 address
             return False
 
@@ -285,7 +286,7 @@ class Settings(BaseModel):
         ge=1,
         description="Maximum number of patches with a snapshot or backup at the same time on one storage.",
     )
-    patch_cluster_limit: int = Field(16, ge=1, description="Maximum number of patches at the same time in a cluster.")
+    patch_cluster_limit: int = Field(20, ge=1, description="Maximum number of patches at the same time in a cluster.")
     snapshot_keep: int = Field(
         1,
         ge=0,

@@ -1,7 +1,7 @@
 """The base class of all errors, and errors of settings."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, ClassVar, Protocol, Self
+from typing import Any, ClassVar, Protocol
 
 
 class Offering(Protocol):
@@ -26,14 +26,7 @@ class NannyError(Exception):
         #: The commands that the message names; a page shows their buttons.
         self.actions: Sequence[Any] = () if isinstance(message, str) else message.actions
         self.details: Mapping[str, Any] = details
-        #: What a page of the console says.
-        self.page_message = self.message
         super().__init__(self.message)
-
-    def on_pages(self, message: str) -> Self:
-        """Give the console its own message, since the usual one names options of the command line."""
-        self.page_message = message
-        return self
 
     @property
     def field(self) -> str:

@@ -355,14 +355,19 @@ class RolloutPlan:
     #: In a preview: the pause that would refuse its start.
     refusal: str = ""
 
+    @property
+    def targets(self) -> list[PlannedTarget]:
+        """Return the targets of all rings."""
+        return [target for ring in self.rings for target in ring.targets]
+
     def has_host(self) -> bool:
         """Return whether a host is among the targets; its reboot would stop its guests."""
-        return any(target.target == "host" for ring in self.rings for target in ring.targets)
+        return any(target.target == "host" for target in self.targets)
 
     def held_suspects(self) -> dict[str, str]:
         """Return the suspected packages, images and applications that it leaves: by name, the name and version."""
         versions: dict[str, str] = {}
-        for target in (target for ring in self.rings for target in ring.targets):
+        for target in self.targets:
             versions |= {item.name: item.version for item in target.held_back}
             versions |= {as_package(item.image): item.digest for item in target.images if item.why == "suspect"}
             versions |= {application_name(one.name): one.newest for one in target.applications if one.why == "suspect"}
@@ -371,7 +376,7 @@ class RolloutPlan:
     def packages(self) -> dict[PlannedPackage, list[str]]:
         """Return each package change with the names of its targets, security updates first."""
         targets: dict[PlannedPackage, list[str]] = {}
-        for target in (target for ring in self.rings for target in ring.targets):
+        for target in self.targets:
             for package in target.packages or ():
                 targets.setdefault(package, []).append(target.name)
         return dict(sorted(targets.items(), key=lambda item: (not item[0].security, item[0].name)))
@@ -382,7 +387,7 @@ class RolloutPlan:
         ``brief`` leaves out what only follows from the request: no protection, and no dry run.
         """
         targets: dict[str, list[str]] = {}
-        for target in (target for ring in self.rings for target in ring.targets):
+        for target in self.targets:
             unknown = target.packages is None and self.request.policy.mode == "apply" and not brief
             gap = "" if brief and self.request.policy.protect == "none" else target.protection_gap
             unseen = "No dry run is known, so all pending updates are installed." if unknown else ""

@@ -1,7 +1,7 @@
 """Following an order: the reader of its event log."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from os import SEEK_END
@@ -40,24 +40,24 @@ class Message:
 
 @dataclass(frozen=True)
 class Page:
-    """Events after a position, with the orders that they are about; ``readable`` if their output may be read."""
+    """Events after a position, with their order; ``readable`` if their output may be read."""
 
     readable: bool
     events: Sequence[OrderEvent]
-    orders: Mapping[str, StoredOrder]
-    #: Counts of orders by outcome, once nothing more will happen.
+    order: StoredOrder
+    #: The outcome of the order with the count 1, once nothing more will happen.
     summary: dict[str, int] | None
 
 
 def read(tx: Tx, person: Person, noun: Noun, key: str, position: int, now: datetime) -> Page:
     """Return the events after a position. Raises NotFound."""
-    order = order_store.get_many(tx, [key]).get(key)
+    order = order_store.find(tx, key)
     if order is None or order.team_id not in person.teams or noun not in ("order", order.kind):
         raise NotFound(f"There is no {'run' if noun == 'playbook' else noun} '{key[:64]}'.")
     # The stream of a playbook run has no events about its status.
     found = event_store.of_order(tx, key, position, PAGE, type_="playbook" if noun == "playbook" else "")
     summary = {order.outcome or order.status: 1} if len(found) < PAGE and _is_final(order, now) else None
-    return Page(_may_read(tx, person, order, found, now), found, {key: order}, summary)
+    return Page(_may_read(tx, person, order, found, now), found, order, summary)
 
 
 class Reader:
@@ -90,11 +90,11 @@ class Reader:
     async def _messages(self, page: Page, event: OrderEvent) -> AsyncGenerator[Message, None]:
         if event.type in STREAMS:
             if page.readable:
-                async for message in self._output(page.orders[event.order_id], event.type, event):
+                async for message in self._output(page.order, event.type, event):
                     yield message
         elif event.type in {STATUS, STEP, "playbook"}:  # transcripts and conversations have readers of their own
             shown = event if page.readable else replace(event, data=output.without_message(event.data))
-            name, record = to_record(shown, page.orders.get(event.order_id))
+            name, record = to_record(shown, page.order)
             yield Message(event.seq, name, record)
 
     async def _output(self, order: StoredOrder, stream: Stream, event: OrderEvent) -> AsyncGenerator[Message, None]:
@@ -117,17 +117,17 @@ class Reader:
 
     async def _open(self, order: StoredOrder, stream: Stream) -> BinaryIO | None:
         """Open an output; that of the result, if one has arrived since the order was read."""
-        file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(order), stream)
+        file = await asyncio.to_thread(self._outputs.open, order.id, order.receipt, stream)
         if file is None and order.result is None:
-            known = await self._database.read(lambda tx: order_store.get_many(tx, [order.id]))
-            if order.id in known:
-                file = await asyncio.to_thread(self._outputs.open, order.id, _receipt(known[order.id]), stream)
+            known = await self._database.read(lambda tx: order_store.find(tx, order.id))
+            if known is not None:
+                file = await asyncio.to_thread(self._outputs.open, order.id, known.receipt, stream)
         return file
 
 
-def to_record(event: OrderEvent, order: StoredOrder | None) -> tuple[str, WatchStatus | WatchStep | RecordEvent]:
+def to_record(event: OrderEvent, order: StoredOrder) -> tuple[str, WatchStatus | WatchStep | RecordEvent]:
     """Return an event's name and its record on the wire."""
-    if event.type == "playbook" or order is None:
+    if event.type == "playbook":
         return RECORD, RecordEvent(action="create", record={"run_id": event.order_id, **event.data})
     if event.type == STEP:
         return STEP, WatchStep(operation_id=order.id, **event.data)
@@ -140,11 +140,7 @@ def _is_final(order: StoredOrder, now: datetime) -> bool:
     return order.status in ENDED and (order.held_until or EPOCH) <= now
 
 
-def _may_read(tx: Tx, person: Person, source: output.Source, found: Sequence[OrderEvent], now: datetime) -> bool:
+def _may_read(tx: Tx, person: Person, order: StoredOrder, found: Sequence[OrderEvent], now: datetime) -> bool:
     """Return whether these events have output that the person may read."""
     has_output = any(event.type in STREAMS or output.has_message(event.data) for event in found)
-    return has_output and output.admit(tx, person, source, "live", now)
-
-
-def _receipt(order: StoredOrder) -> str | None:
-    return order.receipt
+    return has_output and output.admit(tx, person, order, "live", now)

@@ -22,6 +22,7 @@ from nanny_ops.protocol.patch_order import PatchOptions
 ALL_KINDS: tuple[str, ...] = get_args(Kind)
 NANNYAGENT_KINDS = ("patch", "reboot", "investigation")
 OUTDATED_KINDS = ("update",)
+#: How a node gets an agent, a new identity or a newer version.
 HOW_TO_UPGRADE = Advice.of("run ", Action.JOIN(), ", and paste the resulting line on the node")
 HOW_TO_REPLACE = f"To replace it with nanny-agent, {HOW_TO_UPGRADE}."
 

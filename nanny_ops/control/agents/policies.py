@@ -165,12 +165,6 @@ def allows_downgrades(tx: Tx, agent: Agent, vmid: int | None) -> bool:
     return vmid is not None if reported is None else not refuses_downgrade(_restored(reported), _target(vmid))
 
 
-def allows_rehearsals(tx: Tx, agent: Agent) -> bool:
-    """Return whether the agent has reported a policy that allows rehearsals."""
-    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
-    return reported is not None and _restored(reported).rehearsals
-
-
 def _restored(report: policy_store.ReportedPolicy) -> PolicyReport:
     """Decode a stored policy, ignoring fields that a later version has added."""
     known = {field.name for field in fields(PolicyReport)}

@@ -4,7 +4,7 @@ A button is a link to the page with the form, which has the question and the CSR
 """
 
 import re
-from itertools import pairwise, takewhile
+from itertools import pairwise
 from typing import NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -19,6 +19,8 @@ class Button(NamedTuple):
     #: In :data:`BUTTONS` it is below ``/console/``, and ``{}`` is the action's first argument.
     url: str
     role: Role = "viewer"
+    #: In :data:`BUTTONS`, the parameter of the query that gets each argument.
+    each: str = ""
 
 
 #: The places of a guest. An action has only its VMID or name, so the search leads there.
@@ -57,6 +59,7 @@ BUTTONS: dict[Action, Button] = {
     Action.ENABLE_IMAGES: Button("Check registries for newer images…", "settings", "admin"),
     Action.END_PAUSE: Button("Allow changes again…", "pause", "operator"),
     Action.EXCLUDE_GUEST: Button("Exclude…", _GUEST + "exclusion", "operator"),
+    Action.FORCE_SCHEDULE: Button("Force during a blackout…", "schedules/{}", "operator"),
     Action.INCLUDE_GUEST: Button("End the exclusion…", _GUEST + "exclusion", "operator"),
     Action.INVESTIGATE: Button("Investigate…", _GUEST + "investigate", "operator"),
     Action.JOIN: Button("Join a node…", "join", "operator"),
@@ -76,8 +79,8 @@ BUTTONS: dict[Action, Button] = {
     Action.LIST_UPDATES: Button("Updates", "updates"),
     Action.LIST_WINDOWS: Button("Windows", "windows"),
     Action.PATCH: Button("Patch…", _GUEST + "patch", "operator"),
-    Action.PATCH_NODES: Button("Plan a maintenance…", "new-maintenance", "operator"),
-    Action.PATCH_NODES_WITH_TRIAL: Button("Plan a maintenance…", "new-maintenance", "operator"),
+    Action.PATCH_NODES: Button("Plan a maintenance…", "new-maintenance", "operator", each="node"),
+    Action.PATCH_NODES_WITH_TRIAL: Button("Plan a maintenance…", "new-maintenance", "operator", each="node"),
     Action.REBOOT: Button("Reboot…", _GUEST + "actions", "operator"),
     Action.REINSTALL: Button("Install again…", _GUEST + "patch", "operator"),
     Action.RELEASE_HOLD: Button("Release…", "holds", "operator"),
@@ -92,6 +95,8 @@ BUTTONS: dict[Action, Button] = {
     Action.ROLL_BACK_UPGRADE: Button("Roll back now…", _GUEST + "history", "operator"),
     Action.RUN_SCHEDULE: Button("Run now…", "schedules/{}", "operator"),
     Action.SEARCH: Button("Search for the cause…", _GUEST + "search", "operator"),
+    Action.SEARCH_BY_HAND: Button("Search, and test by hand…", _GUEST + "search", "operator"),
+    Action.SEARCH_WITH_PROBE: Button("Search with a URL…", _GUEST + "search", "operator"),
     Action.SHOW_CVE: Button("The CVE", "cves/{}"),
     Action.SHOW_ERRORS: Button("Output of the patch", "orders/{}#output"),
     Action.SHOW_PATCH: Button("The task", "orders/{}"),
@@ -102,11 +107,9 @@ BUTTONS: dict[Action, Button] = {
     Action.UPDATE_APPLICATIONS: Button("Patch…", _GUEST + "patch", "operator"),
     Action.WATCH_TASK: Button("The task", "orders/{}"),
 }
-#: The label of a search by the option of its test. Only a terminal can run a command.
-_SEARCH_TESTS = {"--probe": "Search with a URL…", "--ask": "Search, and test by hand…", "--run": ""}
 _BY_CODE = {action.code: button for action, button in BUTTONS.items()}
 #: Arguments of general advice. For the first two the reader chooses a guest, and the others lead to no page.
-_ANY_GUEST, _UNKNOWN = ("GUEST", "NAME"), ("HOST", "ID", "ORDER")
+_ANY_GUEST, _UNKNOWN = ("GUEST", "NAME"), ("HOST", "ID", "NODE", "ORDER")
 _RUN = re.compile(r"\b[Rr]un:? $")
 
 
@@ -115,17 +118,9 @@ def of(action: OfferedAction) -> Button | None:
     button, first = _BY_CODE.get(action.code), next(iter(action.arguments), "")
     if button is None or ("{}" in button.url and first in _UNKNOWN):
         return None
-    if action.code == Action.SEARCH.code:
-        label = next((_SEARCH_TESTS[one] for one in action.arguments[1:] if one in _SEARCH_TESTS), button.label)
-        if not label:
-            return None
-        button = button._replace(label=label)
     url = "guests" if button.url.startswith(_GUEST) and first in _ANY_GUEST else button.url
-    url = url.format(quote(first, safe=""))
-    if url == "new-maintenance":
-        nodes = takewhile(lambda word: not word.startswith("-"), action.arguments)
-        url = f"{url}?{urlencode([('node', name) for name in nodes if name != 'NODE'])}".removesuffix("?")
-    return button._replace(url="/console/" + url)
+    query = urlencode([(button.each, one) for one in action.arguments if button.each and one not in _UNKNOWN])
+    return Button(button.label, f"/console/{url.format(quote(first, safe=''))}{query and '?'}{query}", button.role)
 
 
 def beside_buttons(advice: Advice) -> Advice:

@@ -101,7 +101,7 @@ class FormState:
         if name not in (path, *path.split(".")):
             return Advice()
         self._label = self._label or label
-        return Advice.of_error(self.error, self.error.page_message.removeprefix(f"{path}: ")[:500])
+        return Advice.of_error(self.error, self.error.message.removeprefix(f"{path}: ")[:500])
 
     def sentence(self) -> Advice:
         """Return the message, with the label of its field in place of the name once that is rendered."""
@@ -110,8 +110,8 @@ class FormState:
 
 def sentence_of(error: NannyError, label: str = "") -> Advice:
     """Return the message of an error for a page: with a label, or else words, in place of the path of its field."""
-    problem = error.page_message.removeprefix(f"{error.field}: ")
-    if problem == error.page_message:
+    problem = error.message.removeprefix(f"{error.field}: ")
+    if problem == error.message:
         return Advice.of_error(error, problem)
     name = next((part for part in reversed(error.field.split(".")) if not part.isdigit()), "value")
     label = label or name.removesuffix("_id").replace("_", " ").capitalize()

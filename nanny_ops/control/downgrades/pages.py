@@ -132,7 +132,7 @@ async def _plan(visit: Visit, target: dict[str, Any], choice: Choice) -> Downgra
     async def show(fields: dict[str, Any]) -> DowngradePlan:
         request = parse(DowngradeRequest, target | fields)
         return await visit.control.database.read(
-            lambda tx: downgrade_plan.show(tx, visit.person, request, visit.control.settings, visit.now, for_page=True)
+            lambda tx: downgrade_plan.show(tx, visit.person, request, visit.control.settings, visit.now)
         )
 
     try:

@@ -44,9 +44,7 @@ class Prepared:
     kernel: downgrade_kernel.KernelPlan | None = None
 
 
-def show(
-    tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, now: datetime, *, for_page: bool = False
-) -> DowngradePlan:
+def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, now: datetime) -> DowngradePlan:
     """Return what a request would do; a viewer may ask. Raises NotFound, Conflict, ValidationFailed."""
     if (agent := agent_store.get(tx, request.agent_id, person.teams)) is None:
         raise NotFound(f"There is no agent '{request.agent_id}'.")
@@ -62,7 +60,7 @@ def show(
     try:
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
-        return replace(listed, refusal=error.page_message if for_page else error.message, actions=list(error.actions))
+        return replace(listed, refusal=error.message, actions=list(error.actions))
     if found.kernel is not None:
         return downgrade_kernel.show(machine, found.kernel)
     planned = replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings)

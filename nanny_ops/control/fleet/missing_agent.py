@@ -5,13 +5,12 @@ from nanny_ops.control.agents.store import agent_store, node_claim_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.protocol.action import Action, Advice
 
-#: How a node gets an agent, a new identity or a newer version.
-JOIN = capability.HOW_TO_UPGRADE
-
 
 def explain(tx: Tx, scope: str, node: str) -> Advice:
     """Return why a guest on a node without an accepted agent gets no order."""
-    return awaited(tx, scope, node) or Advice.of(f"No agent runs on its node {node}. To add one, ", JOIN, ".")
+    return awaited(tx, scope, node) or Advice.of(
+        f"No agent runs on its node {node}. To add one, ", capability.HOW_TO_UPGRADE, "."
+    )
 
 
 def awaited(tx: Tx, scope: str, node: str) -> Advice:

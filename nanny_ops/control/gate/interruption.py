@@ -19,7 +19,7 @@ from nanny_ops.control.windows.guest_windows import Allowance, GuestWindows
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import Outcome, Status
 
-HOW_TO_OVERRIDE = "To go ahead now, give a reason with --emergency, or in the field emergency."
+HOW_TO_OVERRIDE = "To go ahead now, give a reason with the field emergency."
 
 
 def allowances(fleet: Availability, machine: Candidate, step: str) -> list[Allowance]:
@@ -50,8 +50,7 @@ def require_allowed(tx: Tx, order: StoredOrder, now: datetime) -> None:
 
 
 def _overridable(reason: str, forbidden_by: str) -> Conflict:
-    error = Conflict(f"{reason} {HOW_TO_OVERRIDE}", forbidden_by=forbidden_by, may_override=True)
-    return error.on_pages(f"{reason} To go ahead now, give a reason under “Emergency”.")
+    return Conflict(f"{reason} {HOW_TO_OVERRIDE}", forbidden_by=forbidden_by, may_override=True)
 
 
 def withdraw(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:

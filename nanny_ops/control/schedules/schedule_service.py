@@ -19,6 +19,7 @@ from nanny_ops.control.windows import definition, local_time, occurrence
 from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.control.windows.window_service import WINDOWS
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.schedule import ScheduleRequest, ScheduleRunRequest
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -175,8 +176,8 @@ def run_now(tx: Tx, person: Person, key: str, request: ScheduleRunRequest, now: 
         raise Conflict(f"The schedule '{schedule.name}' is running; wait for {run.order_id or 'its tasks'} to end.")
     blackout = occurrence.load(tx, schedule.window_id).find_blackout(span.start, span.end)
     if blackout is not None and not request.force:
-        error = Conflict(f"{blackout.reason} Force the run (--force) to start it anyway.")
-        raise error.on_pages(f"{blackout.reason} To start it anyway, tick “Force during a blackout” on its page.")
+        force = Action.FORCE_SCHEDULE(schedule.name)
+        raise Conflict(Advice.of(f"{blackout.reason} To start it anyway, run ", force, "."))
     manual = replace(schedule_run.new_run(schedule, span, "open"), occurrence=None)
     schedule = schedule_run.open_run(tx, schedule, manual, now)
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and run.state != "open":

@@ -42,7 +42,7 @@ _IF_UNTESTED = {
 
 def describe(plan: RolloutPlan) -> list[str]:
     """Return what a plan does, as short paragraphs in the order in which it happens."""
-    targets, policy = _targets(plan), plan.request.policy
+    targets, policy = plan.targets, plan.request.policy
     lines = [NO_PROTECTION] if lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring(plan, ring) for ring in plan.rings if ring.targets]
     lines += _timing(plan)
@@ -56,7 +56,7 @@ def describe(plan: RolloutPlan) -> list[str]:
 
 def brief(plan: RolloutPlan) -> list[str]:
     """Return the targets of a plan and what is peculiar to them, without the steps that every patch has."""
-    targets, policy = _targets(plan), plan.request.policy
+    targets, policy = plan.targets, plan.request.policy
     lines = [NO_PROTECTION] if lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring_targets(plan, ring) for ring in plan.rings if ring.targets]
     lines += _timing(plan)
@@ -70,12 +70,12 @@ def brief(plan: RolloutPlan) -> list[str]:
 
 def alarms(plan: RolloutPlan) -> list[str]:
     """Return the lines that a page sets off, if the description of the plan has them."""
-    return list(_unprotected(_targets(plan)))
+    return list(_unprotected(plan.targets))
 
 
 def outline(plan: RolloutPlan) -> list[str]:
     """Return the updates and snapshots of a plan that somebody is asked to confirm, and whether a reboot may follow."""
-    targets = _targets(plan)
+    targets = plan.targets
     lines = [f"To patch: {_names(targets, 'no updates at the last scan')}.", *planned_snapshots(plan)]
     if plan.request.reboot != "never":
         lines.append(_reboots(plan.request, targets))
@@ -84,7 +84,7 @@ def outline(plan: RolloutPlan) -> list[str]:
 
 def planned_snapshots(plan: RolloutPlan) -> list[str]:
     """Return a line that says which targets get a snapshot and how long it stays; none if no target gets one."""
-    targets = _targets(plan)
+    targets = plan.targets
     if not any(target.protection == "snapshot" for target in targets):
         return []
     sentences = [*_sure_snapshots(targets), *_snapshot_lifetime(plan.request)]
@@ -93,7 +93,7 @@ def planned_snapshots(plan: RolloutPlan) -> list[str]:
 
 def exceptions(plan: RolloutPlan) -> list[str]:
     """Return only where a plan falls short of a patch with a snapshot: protection, what is left, and known doubts."""
-    targets = _targets(plan)
+    targets = plan.targets
     weak = () if plan.request.policy.protect == "none" else _weak_protection(targets)
     left = [*_images_left(targets), *_applications_left(targets)]
     return [*weak, *left, *_cautions(targets), *_doubts(targets), *_held_back(targets)]
@@ -101,7 +101,7 @@ def exceptions(plan: RolloutPlan) -> list[str]:
 
 def left_updates(plan: RolloutPlan) -> list[str]:
     """Return only the images, applications and suspects that a plan does not update."""
-    targets = _targets(plan)
+    targets = plan.targets
     return [*_images_left(targets), *_applications_left(targets), *_held_back(targets)]
 
 
@@ -124,14 +124,10 @@ def pace(ring: Ring | PlannedRing) -> str:
 
 
 def _timing(plan: RolloutPlan) -> Iterator[str]:
-    if names := join(target.name for target in _targets(plan) if target.was_missed and not target.doubt):
+    if names := join(target.name for target in plan.targets if target.was_missed and not target.doubt):
         yield f"Patched first in their ring, because the last run missed them: {names}."
     if plan.time_warning:
         yield plan.time_warning
-
-
-def _targets(plan: RolloutPlan) -> list[PlannedTarget]:
-    return [target for ring in plan.rings for target in ring.targets]
 
 
 def _name_servers(targets: Sequence[PlannedTarget]) -> list[str]:
@@ -411,9 +407,9 @@ def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
 
 
 def _after_failure(plan: RolloutPlan) -> Iterator[str]:
-    yield from _cautions(_targets(plan))
-    yield from _doubts(_targets(plan))
-    yield from _held_back(_targets(plan))
+    yield from _cautions(plan.targets)
+    yield from _doubts(plan.targets)
+    yield from _held_back(plan.targets)
     if plan.request.continues:
         yield "After a failure, the run continues without the suspected updates. No guest is rolled back twice."
 

@@ -11,7 +11,6 @@ import typer
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.maintenance.maintenance_option import PANEL
 from nanny_ops.cli.operator.patching import patch_choice, run_options
-from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support import shared_options
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import WORDS, Noun, NounGroup
@@ -172,18 +171,15 @@ def _applying(ctx: typer.Context) -> str:
 
 
 def _request(nodes: list[str], typed: RawOptions, *, apply: bool) -> dict[str, Any]:
-    as_typed = ("reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel")
+    as_typed = ["reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel"]
+    as_typed += ["allow_quorum_loss", "remove_snapshots", "kernel_trial", "until"]
     return {
         "nodes": patch_choice.split_values(nodes),
         "policy": run_options.to_policy(vars(typed))
-        | {"mode": "apply" if apply else "dry-run", **emergency_option.field(typed.emergency)},
+        | {"mode": "apply" if apply else "dry-run", "emergency": typed.emergency},
         "migration_timeout_seconds": parse_duration(typed.migration_timeout),
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),
-        "until": typed.until,
-        **({"allow_quorum_loss": True} if typed.allow_quorum_loss else {}),
-        **({"remove_snapshots": True} if typed.remove_snapshots else {}),
-        **({"kernel_trial": True} if typed.kernel_trial else {}),
         **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
         **{name: getattr(typed, name) for name in as_typed},
     }

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import asdict
 from datetime import timedelta
 from operator import attrgetter
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 import typer
 
@@ -54,7 +54,14 @@ class HoldGroup(NounGroup):
         super().check_command(ctx, args)
 
 
-def _hold_ids(client: Client, typed: str, where: str) -> list[str]:
+class Place(NamedTuple):
+    """The scope that an option names, and the tag, host or guest as it was typed."""
+
+    scope: str
+    name: str
+
+
+def _hold_ids(client: Client, typed: str, where: Place | None) -> list[str]:
     """Return the ids for a name or the prefix of an id, newest first; the hold of a user goes before a suspect's.
 
     There are several if a name is held twice for the same place. Raises NotFound, Conflict.
@@ -66,8 +73,8 @@ def _hold_ids(client: Client, typed: str, where: str) -> list[str]:
     if not named:
         return [_unnamed(typed, active)]
     there = _held_for(client, named, where) if where else named
-    if not there:
-        raise NotFound(f"'{typed}' has no hold just for {where}. {_choices(named)}.")
+    if where and not there:
+        raise NotFound(f"'{typed}' has no hold just for {where.name}. {_choices(named)}.")
     exact = [hold for hold in there if typed in (hold.package, hold.label)] or there
     chosen = [hold for hold in exact if not hold.version] or exact
     if len(set(map(SUBJECT, chosen))) > 1:
@@ -88,19 +95,21 @@ def _outlasting(client: Client, new: PackageException) -> list[PackageException]
     return [hold for hold in covering if hold.scope == "fleet" or PLACE(hold) == PLACE(new)]
 
 
-def _held_for(client: Client, holds: list[PackageException], where: str) -> list[PackageException]:
-    """Return the holds for a place, by each of the names that ``hold add`` takes."""
-    if found := [hold for hold in holds if where in _places(hold) or where.lower() == hold.tag]:
+def _held_for(client: Client, holds: list[PackageException], where: Place) -> list[PackageException]:
+    """Return the holds for a place, by each of the names that ``hold add`` takes; a tag may have a guest's name."""
+    of_several = [hold for hold in holds if hold.version and hold.scope == "fleet" and where.scope != "group"]
+    holds = [hold for hold in holds if hold.scope == where.scope] + of_several
+    if found := [hold for hold in holds if where.name in _places(hold) or where.name.lower() == hold.tag]:
         return found
     with suppress(NotFound):
-        guest = pick(client.inventory("guests", ALL), where, GUEST_NAMES, "guest")
-        # A suspect that is held on several guests has only the first names, as in "a, b and 3 more".
-        of_several = [hold for hold in holds if hold.version and hold.scope == "fleet"]
-        found = [hold for hold in holds if hold.guest_id == guest["id"]]
-        return found + [hold for hold in of_several if {guest["name"], "more"} & set(_places(hold))]
-    with suppress(NotFound):
-        agent_id = find_agent(client, where)["agent_id"]
-        return [hold for hold in holds if hold.agent_id == agent_id]
+        if where.scope == "guest":
+            guest = pick(client.inventory("guests", ALL), where.name, GUEST_NAMES, "guest")
+            # A suspect that is held on several guests has only the first names, as in "a, b and 3 more".
+            found = [hold for hold in holds if hold.guest_id == guest["id"]]
+            return found + [hold for hold in of_several if {guest["name"], "more"} & set(_places(hold))]
+        if where.scope == "host":
+            agent_id = find_agent(client, where.name)["agent_id"]
+            return [hold for hold in holds if hold.agent_id == agent_id]
     return []
 
 
@@ -141,7 +150,7 @@ def _exact_name(hold: PackageException, among: list[PackageException]) -> str:
     if hold.version and hold.scope == "fleet":  # with one of its targets it would end only there
         return hold.id if rivals else shlex.quote(hold.label)
     place = _places(hold)[:1]
-    if not place or any(place[0] in _places(other) for other in rivals):
+    if not place or any(place[0] in _places(other) for other in rivals if other.scope in {hold.scope, "fleet"}):
         return hold.id
     return shlex.join([hold.label, PLACE_OPTIONS[hold.scope], *place])
 
@@ -281,7 +290,7 @@ def remove(exception: Keys, guest: OnGuest = "", host: OnHost = "", tag: OnTag =
 
 
 def _print_release(
-    holds: list[PackageException], before: list[PackageException], active: list[PackageException], where: str
+    holds: list[PackageException], before: list[PackageException], active: list[PackageException], where: Place | None
 ) -> None:
     """Print that the holds of one name have ended, and which others still keep the package or its source.
 
@@ -320,23 +329,23 @@ def print_affected_orders(changed: PackageException, effect: str) -> None:
         print(f"Too late for {order.operation_id}, {label} on {order.target} that is already running.", file=sys.stderr)
 
 
-def _release(client: Client, key: str, where: str) -> PackageException:
+def _release(client: Client, key: str, where: Place | None) -> PackageException:
     """End a hold; a suspect of several targets ends only for the one that is named."""
-    hold = client.exception(key) if where else None
-    if hold is None or not hold.version or hold.scope != "fleet":
+    if where is None or not (hold := client.exception(key)).version or hold.scope != "fleet":
         return client.remove_exception(key)
-    try:
-        target_id = pick(client.inventory("guests", ALL), where, GUEST_NAMES, "guest")["id"]
-    except NotFound:
-        target_id = find_agent(client, where)["agent_id"]
-    return client.release_suspect(key, target_id)
+    if where.scope == "group":
+        raise SettingsError(f"{hold.label} is not held by a tag; name a guest with --guest.")
+    if where.scope == "host":
+        return client.release_suspect(key, find_agent(client, where.name)["agent_id"])
+    return client.release_suspect(key, pick(client.inventory("guests", ALL), where.name, GUEST_NAMES, "guest")["id"])
 
 
-def _one_place(*given: str) -> str:
-    """Return the tag, host or guest that was given; empty for none. Raises SettingsError."""
-    if sum(map(bool, given)) > 1:
+def _one_place(tag: str, host: str, guest: str) -> Place | None:
+    """Return the place that was given, if any. Raises SettingsError."""
+    given = [Place(scope, name) for scope, name in {"group": tag, "host": host, "guest": guest}.items() if name]
+    if given[1:]:
         raise SettingsError("Give one of --tag, --host and --guest.")
-    return "".join(given)
+    return given[0] if given else None
 
 
 def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:

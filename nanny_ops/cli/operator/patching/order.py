@@ -154,9 +154,8 @@ def follow_order(
 ) -> None:
     """Show an order's progress on the terminal until it ends."""
     name = Places(client, [order.target]).target(order.agent_id, order.target)
-    live = Live({order.id: FollowedOrder(name, Meter([]))}, as_json=as_json, with_output=with_output)
-    commands, stop = (f"nanny-ops task {verb} {order.id}" for verb in ("watch", "cancel"))
-    follow(client, "orders", order.id, live, commands=commands, cancel=stop)
+    live = Live(FollowedOrder(name, Meter([])), as_json=as_json, with_output=with_output)
+    follow(client, "orders", order.id, live)
 
 
 def read_field(text: str) -> tuple[str, Any]:

@@ -8,7 +8,6 @@ from typing import Annotated, Any, NoReturn
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice, patch_wait, search_session, search_tester
-from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.emergency import Emergency
@@ -94,7 +93,7 @@ def downgrade(
         "ignore_exclusion": ignore_exclusion,
         "ask": tester is not None,
         **({} if run is None else {"run_timeout": run_timeout}),
-        **emergency_option.field(emergency),
+        "emergency": emergency,
     }
     with connect() as client:
         request = {**find_target(client, target, host=host).address, **terms}

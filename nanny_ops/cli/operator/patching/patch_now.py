@@ -22,7 +22,6 @@ from nanny_ops.cli.operator.patching import (
     run_options,
 )
 from nanny_ops.cli.operator.patching.run_options import ROLLOUT, SAFETY, TARGETS
-from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
@@ -126,7 +125,7 @@ def now(
         request |= _named(targets, request, is_watched=is_watched) if targets else {"name": _title(request)}
         request |= {"careful": True} | ({"by_hand": True} if is_watched else {})
         request["policy"] |= {"ignore_exclusion": True} if ignore_exclusion else {}
-        request["policy"] |= emergency_option.field(emergency)
+        request["policy"] |= {"emergency": emergency} if emergency else {}
         if not (targets or quiet):
             patch_choice.explain(request["select"], request["policy"], installs=not dry_run)
         if preview:
@@ -144,8 +143,7 @@ def _check_targets(names: list[str], request: dict[str, Any], *, host: bool) -> 
             f"'{printable(names[0])}' is not a command, and the name of a guest cannot be combined with --all or a "
             "selection. Use 'nanny-ops patch GUEST', 'nanny-ops patch --all' or 'nanny-ops patch --tag TAG'."
         )
-    # An empty value, as from an unset variable, must not widen the selection.
-    if not names and (host or bool(select) == bool(everything) or not all(select.values())):
+    if not names and (host or bool(select) == bool(everything)):
         raise SettingsError(
             "Name the guests, as in 'nanny-ops patch 101', or give either --all or a selection such as --tag TAG."
         )
@@ -313,7 +311,7 @@ def _plan(client: Client, request: dict[str, Any], count: int) -> RolloutPlan:
         warnings, left_out = error.details.get("warnings", []), error.details.get("left_out")
         reasons = [*warnings, _why_not(left_out)] if left_out else warnings
         raise Conflict(" ".join(reasons) or error.problem) from error
-    if sum(len(ring.targets) for ring in plan.rings) < count:
+    if len(plan.targets) < count:
         raise Conflict(" ".join([*(_why_not(asdict(item)) for item in plan.skipped), "Nothing was changed."]))
     return plan
 
@@ -430,9 +428,9 @@ def _findings(target: RolloutTarget, check: RegressionCheck) -> list[str]:
 
 def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: bool) -> list[str]:
     """Return what has become of each target that needed repair before this patch."""
-    damaged = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.needs_repair}
-    regressed = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.has_regression}
-    failing = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.has_failure}
+    damaged = {(one.target, one.name) for one in plan.targets if one.needs_repair}
+    regressed = {(one.target, one.name) for one in plan.targets if one.has_regression}
+    failing = {(one.target, one.name) for one in plan.targets if one.has_failure}
     lines = []
     for target in ended:
         if (target.target, target.name) not in damaged:

@@ -107,9 +107,8 @@ def watch(
 
     places = Places(client, [operation.target])
     followed = FollowedOrder(places.target(operation.agent_id, operation.target), Meter(planned(operation)))
-    live = Live({operation.id: followed}, as_json=as_json, idle=idle, with_output=with_output, needs_person=waits)
-    commands, cancel = (f"nanny-ops patch {verb} {operation.id}" for verb in ("watch", "cancel"))
-    live_follow(client, "patches", operation.id, live, commands=commands, cancel=cancel)
+    live = Live(followed, as_json=as_json, idle=idle, with_output=with_output, needs_person=waits)
+    live_follow(client, "patches", operation.id, live)
     ended = client.patch(operation.id)
     if as_json:
         print(json.dumps({"event": END, "id": ended.id, "operation": asdict(ended)}), flush=True)

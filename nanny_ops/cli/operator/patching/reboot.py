@@ -8,7 +8,6 @@ from typing import Annotated
 import typer
 
 from nanny_ops.cli.operator.patching.order import follow_order
-from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
@@ -67,7 +66,7 @@ def reboot(
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
         body = {**found.address, "reason": reason, "timeout_seconds": timeout, "expires_at": expires_at, "force": force}
-        placed = client.place_reboot(body | emergency_option.field(emergency), key=str(uuid.uuid4()))
+        placed = client.place_reboot(body | {"emergency": emergency}, key=str(uuid.uuid4()))
         if not no_wait:
             _wait(client, placed, found, as_json=as_json)
         elif as_json:

@@ -8,7 +8,6 @@ from typing import Annotated, Any, get_args
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_view, readiness_view
-from nanny_ops.cli.operator.support import emergency as emergency_option
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
@@ -155,7 +154,7 @@ def run(
         "snapshot_max_age_hours": snapshot_max_age,
         "backup_storage": backup_storage,
         "timeout_seconds": timeout,
-        **emergency_option.field(emergency),
+        "emergency": emergency,
     }
     with connect() as client:
         found = find_target(client, guest, host=False)

@@ -82,7 +82,7 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
     if as_json:
         show_one(asdict(plan), as_json=True)
         return
-    targets = [target for ring in plan.rings for target in ring.targets]
+    targets = plan.targets
     for ring in plan.rings:
         bake = f", bakes {format_duration(ring.bake_seconds)}" if ring.bake_seconds else ""
         accept = "".join(f", accepts {outcome}" for outcome in ring.accept)

@@ -58,11 +58,7 @@ def _with_flags(options: type[T]) -> type[T]:
 def _of_one_form(context: typer.Context, guests: Words) -> Words:
     """Return only names, or only numbers: a selection with both would take the guests that match both."""
     numbers, names = patch_choice.numbers_and_names(guests)
-    if context.resilient_parsing or not guests:
-        return guests
-    if not (numbers or names):  # as from an unset variable; without a selection, a schedule takes all guests
-        raise SettingsError("--guest is empty; give a guest's name or VMID.")
-    if not (numbers and names):
+    if context.resilient_parsing or not (numbers and names):
         return guests
     if any(re.search(r"[*?\[]", name) for name in names):
         raise SettingsError("--guest cannot mix a pattern with VMIDs; give the names of those guests.")
@@ -277,6 +273,9 @@ def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
     for option in NAMES:
         if (value := given.get(option)) is None:
             continue
+        # An empty value, as from an unset variable, would widen the selection.
+        if option in _SELECT and not patch_choice.split_values([value] if isinstance(value, str) else value):
+            raise SettingsError(f"--{option} is empty; give a value, or leave the option out.")
         holder = terms[part] if (part := _part(option)) else terms
         if option in _GUEST_OPTIONS:
             numbers, names = patch_choice.numbers_and_names(value)

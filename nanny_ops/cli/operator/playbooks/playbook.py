@@ -216,8 +216,7 @@ def _json(text: str) -> Any:
 
 def watch_run(client: Client, run: PlaybookRun, *, as_json: bool) -> None:
     """Follow a run and print its recap; the exit code is 1 unless it succeeds."""
-    commands, cancel = f"nanny-ops playbook log {run.id} --watch", f"nanny-ops task cancel {run.id}"
-    follow(client, "playbook-runs", run.id, Live({}, as_json=as_json), commands=commands, cancel=cancel)
+    follow(client, "playbook-runs", run.id, Live(None, as_json=as_json))
     ended = client.playbook_run(run.id)
     if as_json:
         print(json.dumps(asdict(ended)), flush=True)

@@ -3,7 +3,7 @@
 import copy
 import re
 import textwrap
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from typing import Any
 
@@ -12,7 +12,7 @@ from typer.core import TyperCommand, TyperGroup
 
 from nanny_ops.cli.operator.support import completion, ignored_option, repetition
 from nanny_ops.cli.operator.support.duration import Duration
-from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, reference_only, typed_line
+from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
 from nanny_ops.cli.terminal.losses import IS_DRY_RUN, IS_QUIET
 from nanny_ops.cli.terminal.table import VIEW, View, warn
 from nanny_ops.errors import NotFound
@@ -248,10 +248,6 @@ class NounCommand(TyperCommand):
                 break
         formatter.buffer = page.buffer
 
-    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
-        """Return the options, each by the name that is taught."""
-        return [item for item in super().shell_complete(ctx, incomplete) if item.value not in reference_only.SPELLINGS]
-
     def invoke(self, ctx: Any) -> Any:
         """Run the command, and make its options available to its tables."""
         names = cache(_names)
@@ -393,7 +389,7 @@ def _fits(page: Any, ctx: Any) -> bool:
 
 
 def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str) -> None:
-    rows = [entry(param, ctx, without=reference_only.SPELLINGS) for param in params if not param.hidden]
+    rows = [entry(param, ctx) for param in params if not param.hidden]
     if rows:
         with formatter.section(title):
             formatter.write_dl(rows, col_max=26)
@@ -407,16 +403,15 @@ def _write_names(groups: Groups, formatter: Any) -> None:
         formatter.write(textwrap.fill(names, formatter.width, subsequent_indent="  ", break_on_hyphens=False) + "\n")
 
 
-def entry(param: Any, ctx: Any, *, without: Collection[str] = ()) -> tuple[str, str]:
-    """Return a parameter's syntax, ``without`` some of its names, and its help text."""
+def entry(param: Any, ctx: Any) -> tuple[str, str]:
+    """Return a parameter's syntax and its help text."""
     _, text = param.get_help_record(ctx)
     text = re.sub(r"; x>=\d+| *\[x>=\d+\]", "", re.sub(r"([\d.]+)<=x<=([\d.]+)", r"\1 to \2", text))
     if isinstance(parser := param.type_descriptor.parameter_info.parser, Duration):
         text = re.sub(r"(?<=\[default: )[\d.]+", lambda number: parser.write(float(number[0])), text)
     if param.param_type_name == "argument":
         return param.display_name_raw.strip("[]").upper(), text
-    spellings = [name for name in param.opts if name not in without]
-    names = " / ".join(filter(None, (", ".join(spellings), ", ".join(param.secondary_opts))))
+    names = " / ".join(filter(None, (", ".join(param.opts), ", ".join(param.secondary_opts))))
     if HELP_ALL in param.opts:
         return f"--help, {HELP_ALL}", "Show this message, or the options of all groups."
     return names if param.is_flag else f"{names} {param.metavar or _value(param)}", text

@@ -6,8 +6,3 @@ import typer
 
 _HELP = "Override a guest's maintenance window."
 Emergency = Annotated[str, typer.Option("--emergency", metavar="REASON", help=_HELP)]
-
-
-def field(reason: str) -> dict[str, str]:
-    """Return the part of a request that the option adds."""
-    return {"emergency": reason} if reason else {}

@@ -11,16 +11,17 @@ from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeElapsedColumn
 from rich.text import Text
 
+from nanny_ops.cli.terminal.exit_code import INTERRUPTED
 from nanny_ops.cli.terminal.table import printable, shortened
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
+from nanny_ops.protocol.action import Action
 from nanny_ops.protocol.logic.progress import FOR_PROGRAMS, Meter
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.watch import END, OUTPUT, RECORD, STATUS, STEP
 
-#: Maximum characters kept of an unfinished line, maximum bars shown, and the shell's exit code for Ctrl-C.
-MAX_LINE, BARS, INTERRUPTED = 16 * 1024, 8, 130
-Stream = Callable[[Callable[[str, float], None]], Iterable[tuple[str, dict[str, Any]]]]
+#: Maximum characters kept of an unfinished line.
+MAX_LINE = 16 * 1024
 
 
 class Lines:
@@ -52,7 +53,7 @@ class FollowedOrder:
     meter: Meter
     outputs: dict[str, Lines] = field(default_factory=lambda: {"stdout": Lines(), "stderr": Lines()})
     step: str = ""
-    outcome: str | None = None
+    has_ended: bool = False
     bar: TaskID | None = None
 
 
@@ -61,7 +62,7 @@ class Live:
 
     def __init__(
         self,
-        orders: Mapping[str, FollowedOrder],
+        followed: FollowedOrder | None,
         *,
         as_json: bool,
         to: TextIO | None = None,
@@ -70,12 +71,12 @@ class Live:
         with_output: bool = True,
         needs_person: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Initialize with the orders by their ids; without ``with_output`` only their steps are shown.
+        """Initialize with an order, or None for a playbook run; without ``with_output`` only steps are shown.
 
         ``needs_person`` is asked when a running order has a new remark, and ends the view if it returns true.
         """
         self._with_output, self._needs_person = with_output, needs_person
-        self._orders, self._as_json, self._idle = dict(orders), as_json, idle
+        self._followed, self._as_json, self._idle = followed, as_json, idle
         self._to = to or sys.stderr
         terminal = self._to.isatty() if on_terminal is None else on_terminal
         self._console = Console(file=self._to, highlight=False, emoji=False, force_terminal=on_terminal)
@@ -88,20 +89,17 @@ class Live:
             console=self._console,
             disable=not terminal or as_json,
         )
-        self._begun: set[str] = set()
-        self._whole: TaskID | None = None
+        self._may_be_idle = not as_json
 
     def show(self, events: Iterable[tuple[str, dict[str, Any]]]) -> None:
         """Show all events until the stream ends."""
         with self._bars:
-            if len(self._orders) > 1:
-                self._whole = self._bars.add_task("all", total=len(self._orders), state="")
             for name, data in events:
                 self._apply(name, data)
                 if name == STATUS and data["status"] == Status.RUNNING and data["reason"] and self._needs_person():
                     break
-            for order in self._orders.values():
-                self._print(order, (line for lines in order.outputs.values() for line in lines.end()))
+            if self._followed:
+                self._print(line for lines in self._followed.outputs.values() for line in lines.end())
 
     def lost(self, reason: str, seconds: float) -> None:
         """Report that the connection was lost and will be retried."""
@@ -114,11 +112,6 @@ class Live:
         else:
             print(printable(line), file=self._to, flush=True)
 
-    @property
-    def outcomes(self) -> list[str | None]:
-        """Return the orders' outcomes, as far as they have ended."""
-        return [order.outcome for order in self._orders.values()]
-
     def _apply(self, name: str, data: dict[str, Any]) -> None:
         if not name:
             self._wait()
@@ -127,7 +120,7 @@ class Live:
             print(json.dumps({"event": name, **data}), flush=True)
         if name == RECORD:
             self._print_line(playbook_line(data))
-        followed = self._orders.get(data.get("operation_id", ""))
+        followed = self._followed
         if followed is None:
             return
         if name == STATUS:
@@ -135,18 +128,18 @@ class Live:
         elif name == STEP:
             self._step(followed, data)
         elif name == OUTPUT:
-            self._print(followed, self._read(followed, data))
+            self._print(self._read(followed, data))
         self._draw(followed)
 
     def _wait(self) -> None:
-        if not self._begun and not self._as_json:
-            self._begun.add("")
+        if self._may_be_idle:
+            self._may_be_idle = False
             self._idle()
 
     def _status(self, followed: FollowedOrder, data: Mapping[str, Any]) -> None:
-        followed.outcome = data["outcome"]
+        followed.has_ended = data["status"] in ENDED
         if data["status"] != "pending":
-            self._begun.add(data["operation_id"])
+            self._may_be_idle = False
         silent = "its agent is not responding" if data["silent_since"] else ""
         words = [
             shortened(data["operation_id"]),
@@ -158,7 +151,7 @@ class Live:
         ]
         if self._with_output or silent:
             self._print_line(" ".join(word for word in words if word))
-        if data["status"] in ENDED and followed.bar is not None:
+        if followed.has_ended and followed.bar is not None:
             self._bars.remove_task(followed.bar)
             followed.bar = None
 
@@ -168,7 +161,7 @@ class Live:
             return
         if self._with_output:
             reason = f": {data['reason']}" if data["reason"] else ""
-            self._print_line(f"{self._before(followed)}{data['name']} {data['outcome']}{reason}")
+            self._print_line(f"{data['name']} {data['outcome']}{reason}")
         elif self._bars.disable and data["name"] != followed.step:  # a bar names the step itself
             self._print_line(f"Step: {data['name']}")
         followed.step = data["name"]
@@ -178,30 +171,21 @@ class Live:
             followed.meter.read(line)
             yield line
 
-    def _print(self, followed: FollowedOrder, lines: Iterable[str]) -> None:
+    def _print(self, lines: Iterable[str]) -> None:
         for line in lines:  # reading them moves the bar
             if self._with_output:
-                self._print_line(f"{self._before(followed)}{line}")
-
-    def _before(self, followed: FollowedOrder) -> str:
-        return f"{followed.name} | " if len(self._orders) > 1 else ""
+                self._print_line(line)
 
     def _print_line(self, line: str) -> None:
         if not self._as_json:
             self.print_message(line)
 
     def _draw(self, followed: FollowedOrder) -> None:
-        if self._bars.disable:
+        if self._bars.disable or followed.has_ended:
             return
-        ended = sum(other.outcome is not None for other in self._orders.values())
-        if self._whole is not None:
-            self._bars.update(self._whole, completed=ended, state=f"{ended} of {len(self._orders)}")
-        if followed.outcome is not None:
-            return
-        if followed.bar is None and sum(other.bar is not None for other in self._orders.values()) < BARS:
+        if followed.bar is None:
             followed.bar = self._bars.add_task(followed.name, total=1.0, state="")
-        if followed.bar is not None:
-            self._bars.update(followed.bar, completed=followed.meter.share, state=followed.meter.words)
+        self._bars.update(followed.bar, completed=followed.meter.share, state=followed.meter.words)
 
 
 def playbook_line(event: Mapping[str, Any]) -> str:
@@ -224,10 +208,11 @@ def playbook_line(event: Mapping[str, Any]) -> str:
     return printable(text.replace("\n", " "))
 
 
-def follow(client: Client, noun: StreamNoun, key: str, live: Live, *, commands: str, cancel: str) -> None:
+def follow(client: Client, noun: StreamNoun, key: str, live: Live) -> None:
     """Show events until the end. Ctrl-C leaves the order running, and prints how to follow or cancel it."""
     try:
         live.show(client.watch(noun, key, live.lost))
     except KeyboardInterrupt:
-        live.print_message(f"{key} keeps running. '{commands}' shows it again; '{cancel}' cancels it.")
+        watch, cancel = Action.WATCH_TASK(key), Action.CANCEL_TASK(key)
+        live.print_message(f"{key} keeps running. {watch.quoted} shows it again; {cancel.quoted} cancels it.")
         raise typer.Exit(INTERRUPTED) from None

@@ -77,7 +77,7 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
     if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
         if ctx.params.get("dry_run"):
             raise NotFound(Advice.of(f"{missing}. ", Action.LIST_UPDATES(), " shows what is pending on all guests."))
-        raise NotFound(Advice.of(f"{missing}. To patch all guests, run ", Action.PATCH("--all"), "."))
+        raise NotFound(Advice.of(f"{missing}. To patch all guests, run ", Action.PATCH_ALL(), "."))
     raise NotFound(f"{missing}; {LISTS}.{suggestion(name, names)}")
 
 

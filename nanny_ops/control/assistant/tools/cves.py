@@ -51,13 +51,13 @@ def _named(view: FleetView, args: CveCheck, targets: Sequence[Target], names: Se
     by_target = [{one.target_id: one for one in findings} for _, findings in shown]
     verdicts: list[Verdict] = []
     for target in targets:
-        found = [one for findings in by_target if (one := findings.get(_key(target)))]
+        found = [one for findings in by_target if (one := findings.get(target.patch_id))]
         vulns = [one for one in found if one.state not in {*DOUBTFUL, "not_affected"}]
         is_known = len(found) == len(names) and not any(one.state in DOUBTFUL for one in found)
         verdicts.append((target, True if vulns else False if is_known else None, _values(vulns or found)))
     subject = " or ".join(names)
     result = tally_patched(view, verdicts, args, f"have {subject}", f"do not have {subject}", NO_DATA, SOURCE)
-    keys = set(map(_key, targets))
+    keys = {target.patch_id for target in targets}
     for cve, findings in shown:
         rating = f"{cve.severity} and exploited" if cve.exploited else cve.severity
         about = f"{cve.cve} is {rating}."
@@ -80,7 +80,7 @@ def _any(view: FleetView, args: CveCheck, targets: Sequence[Target]) -> ToolResu
         return insufficient(f"{phrases.value(problem)}.", SOURCE)
     verdicts: list[Verdict] = []
     for target in targets:
-        row = matched.get(_key(target))
+        row = matched.get(target.patch_id)
         number = row and (row.exploited if args.exploited else row.open)
         holds = True if number else False if row and row.coverage == "covered" and not problem else None
         verdicts.append((target, holds, {"open": row.open, "exploited": row.exploited} if row else {}))
@@ -92,16 +92,12 @@ def _any(view: FleetView, args: CveCheck, targets: Sequence[Target]) -> ToolResu
     if args.invert or not result.subjects:
         return result
     if len(targets) == 1:
-        found = advisory_query.of_target(view.tx, view.person, _key(targets[0]), view.now)[1]
+        found = advisory_query.of_target(view.tx, view.person, targets[0].patch_id, view.now)[1]
         return replace(result, rows=[_values([one]) for one in found if one.exploited or not args.exploited])
     rows, _ = advisory_query.page(view.tx, view.person, TotalFilter(exploited=args.exploited), MAX_NAMED + 1, 0)
     overdue = len(deadline.overdue(view.tx, view.person, view.settings, view.now))
     urgent = f"Most urgent in the whole fleet: {join_first([row.cve for row in rows])}."
     return extend(result, f"{urgent} Overdue there: {count(overdue, 'CVE')}.", overdue=overdue)
-
-
-def _key(target: Target) -> str:
-    return target.agent.id if target.kind == "host" and target.agent else target.id
 
 
 def _values(findings: Sequence[CveFinding]) -> dict[str, Any]:

@@ -35,7 +35,7 @@ from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.kept_by import REMARKS
 from nanny_ops.protocol.logic.remedy import NO_PROTECTION
-from nanny_ops.protocol.rollout import PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
+from nanny_ops.protocol.rollout import RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.selection import Select
 from nanny_ops.protocol.window import WindowRequest
@@ -211,10 +211,6 @@ def _zone(view: FleetView, targets: Sequence[Target]) -> tzinfo:
         return UTC
 
 
-def _planned(plan: RolloutPlan) -> list[PlannedTarget]:
-    return [target for ring in plan.rings for target in ring.targets]
-
-
 def _estimate(view: FleetView, proposal: _Proposal) -> ToolResult:
     unscanned = f"{listed(proposal.unscanned)} must have a dry run first."
     if proposal.plans:
@@ -229,7 +225,7 @@ def _estimate(view: FleetView, proposal: _Proposal) -> ToolResult:
 
 
 def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
-    planned = [item for plan, _ in proposal.plans for item in _planned(plan)]
+    planned = [item for plan, _ in proposal.plans for item in plan.targets]
     targets = [target for _, group in proposal.plans for target in group]
     figures: dict[str, Any] = {
         "minutes": math.ceil(max(plan.estimate_seconds for plan, _ in proposal.plans) / 60),
@@ -274,7 +270,7 @@ def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
 
 def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Iterator[Action]:
     request, names = replace(plan.request, plan_hash=plan.hash), join_first(refs(targets), PREVIEWED)
-    oldest = min(item.dry_run_at or "" for item in _planned(plan))[:16].replace("T", " ")
+    oldest = min(item.dry_run_at or "" for item in plan.targets)[:16].replace("T", " ")
     dry_run = Action(
         step_id=plan.hash,
         kind="patch_dry_run",
@@ -285,7 +281,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
         join_first(request.policy.only, PREVIEWED)
         or f"all packages with {'security ' if request.policy.security_only else ''}updates"
     )
-    is_bare = all(item.protection == "none" for item in _planned(plan))
+    is_bare = all(item.protection == "none" for item in plan.targets)
     warning = f"{NO_PROTECTION} " if is_bare else ""
     halt = "" if request.by_hand else "; too many failures halt the rollout"
     yield dry_run

@@ -9,7 +9,7 @@ from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
 from nanny_ops.control.downgrades.search import bisection, failures, ordering, texts, trials
-from nanny_ops.control.failure_details import downgrade_search
+from nanny_ops.control.failure_details import downgrade_offer, downgrade_search
 from nanny_ops.control.failures import failure_history, repair_check
 from nanny_ops.control.holds.interface import held_patterns_by_target
 from nanny_ops.control.observation.interface import open_regressions_at
@@ -35,9 +35,15 @@ def start(
     descriptions = failures.reported(tx, machine)
     reported = list(descriptions)
     if not (reported or request.has_own_test):
-        reason = f"No failure is reported on {machine.name}, so the search needs a test from you."
-        how = "Add --probe (probes) with a probe that fails, --run with a command, or --ask (ask) to test by hand."
-        raise Conflict(f"{reason} {how}", refusal="no_symptom").on_pages(reason)
+        given = [machine.named, *downgrade_offer.overriding(is_excluded=machine.is_excluded)]
+        advice = Advice.of(
+            f"No failure is reported on {machine.name}, so the search needs a test from you. Run ",
+            Action.SEARCH_WITH_PROBE(*given),
+            " with a page that fails, or ",
+            Action.SEARCH_BY_HAND(*given),
+            ".",
+        )
+        raise Conflict(advice, refusal="no_symptom")
     scope = _scope(tx, machine, request, {one.source for one in chosen}, now)
     candidates = [one for one in machine.updates if one.source in scope.tried]
     needs: dict[str, set[str]] = {}

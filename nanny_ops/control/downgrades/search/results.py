@@ -112,7 +112,7 @@ def after_repair(
     if progress.symptom != "ended":
         return record
     again = downgrade_offer.reinstall_action(named, left, is_excluded=is_excluded)
-    own = Action.SEARCH(named, "--ask", *exclusion)
+    own = Action.SEARCH_BY_HAND(named, *exclusion)
     trigger = "; before each answer, do what triggered the failure, such as a reboot"
     return record.adding(
         note="the failure ended with the downgrade of these updates, so they stay held on this guest",
@@ -171,7 +171,11 @@ def not_started(machine: Machine, services: Sequence[str]) -> ResultRecord:
         _NO_RESULT,
         status=_NOT_FIXED,
         cause=f"unknown; the search did not restart {names}, so the test could not show the effect of the downgrade",
-        action=_search(machine, ", and restart each failed service yourself before each answer", "--ask"),
+        action=Advice.of(
+            "run ",
+            _offer(machine, Action.SEARCH_BY_HAND),
+            ", and restart each failed service yourself before each answer",
+        ),
     )
 
 
@@ -216,9 +220,11 @@ def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
     """Return the end after a question expired."""
     if search.question is not None and search.question.waits_for != "person":
         why = "your test command sent no result, so its terminal has probably gone"
-        action = Advice.of(_again(machine, "--run", "COMMAND"), ", in a terminal that stays open")
+        action = Advice.of(_again(machine, Action.SEARCH_WITH_COMMAND), ", in a terminal that stays open")
         return _aborted(why, action).adding(status=_last_known(search))
-    action = Advice.of(_again(machine, "--ask"), ", and answer each question in that terminal or in the web console")
+    action = Advice.of(
+        _again(machine, Action.SEARCH_BY_HAND), ", and answer each question in that terminal or in the web console"
+    )
     why = f'nobody answered the question "{texts.QUESTION}" in time'
     return _aborted(why, action).adding(status=_last_known(search))
 
@@ -226,7 +232,9 @@ def unanswered(machine: Machine, search: SearchProgress) -> ResultRecord:
 def overdue(machine: Machine, limit: timedelta) -> ResultRecord:
     """Return the end after the deadline."""
     why = f"it did not finish within {counted(limit // timedelta(hours=1), 'hour')}"
-    return _aborted(why, Advice.of("to search again with a faster test, ", _search(machine, "", "--probe", "URL")))
+    return _aborted(
+        why, Advice.of("to search again with a faster test, run ", _offer(machine, Action.SEARCH_WITH_PROBE))
+    )
 
 
 def disturbed(machine: Machine) -> ResultRecord:
@@ -306,21 +314,18 @@ def _by_name(machine: Machine, sources: Collection[str]) -> Advice | None:
 
 def _with_own_test(machine: Machine, test: str) -> Advice:
     return Advice.of(
-        f"to search again with {test}, ",
-        _search(machine, " (the page must load), ", "--probe", "URL"),
-        _offer(machine, Action.SEARCH, "--run", "COMMAND"),
+        f"to search again with {test}, run ",
+        _offer(machine, Action.SEARCH_WITH_PROBE),
+        " (the page must load), ",
+        _offer(machine, Action.SEARCH_WITH_COMMAND),
         " (it runs where you type it, and must exit with 0) or ",
-        _offer(machine, Action.SEARCH, "--ask"),
+        _offer(machine, Action.SEARCH_BY_HAND),
         " (you answer)",
     )
 
 
-def _again(machine: Machine, *options: str) -> Advice:
-    return Advice.of("to search again by downgrading and reinstalling updates, ", _search(machine, "", *options))
-
-
-def _search(machine: Machine, rest: str, *options: str) -> Advice:
-    return Advice.of("run ", _offer(machine, Action.SEARCH, *options), rest)
+def _again(machine: Machine, search: Action = Action.SEARCH) -> Advice:
+    return Advice.of("to search again by downgrading and reinstalling updates, run ", _offer(machine, search))
 
 
 def _offer(machine: Machine, action: Action, *words: str) -> OfferedAction:

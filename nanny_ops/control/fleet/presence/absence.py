@@ -4,11 +4,12 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Literal, NamedTuple
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.enrollment import REFRESH_DAYS
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import admission, agent_problem, missing_agent
+from nanny_ops.control.fleet import admission, agent_problem
 from nanny_ops.control.fleet.store import presence_store
 from nanny_ops.control.fleet.store.presence_store import ReportedNode
 from nanny_ops.protocol.action import Action, Advice
@@ -56,7 +57,7 @@ class Absences:
             return Absence("node_offline", title, Advice.of("Its node is offline; start it. ", if_gone))
         advice = Advice.of(
             "If the machine is up, run 'nanny-agent status' there, which names the cause. If it was installed again, ",
-            missing_agent.JOIN,
+            capability.HOW_TO_UPGRADE,
             ". ",
             if_gone,
         )
@@ -94,7 +95,7 @@ class Absences:
         if agent.id in self._static_ends:
             return f"Its static token has expired or was revoked. {renewal_of_static_token(agent.id)}"
         expired = f"Its token has expired after {REFRESH_DAYS} days without contact."
-        return Advice.of(f"{expired} To let it in, ", missing_agent.JOIN, ".")
+        return Advice.of(f"{expired} To let it in, ", capability.HOW_TO_UPGRADE, ".")
 
     def _refresh_end(self, agent: Agent) -> datetime:
         last = self._refreshes.get(agent.id)

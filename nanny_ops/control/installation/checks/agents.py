@@ -11,7 +11,7 @@ from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import agent_problem, missing_agent
+from nanny_ops.control.fleet import agent_problem
 from nanny_ops.control.fleet.presence.absence import Absences, Cause
 from nanny_ops.control.fleet.store import agent_problem_store
 from nanny_ops.control.fleet.store.inventory_store import ABANDONED_DAYS
@@ -83,7 +83,7 @@ def _nodes_without_agent(agents: Sequence[Agent], absences: Absences) -> Iterato
         if node.id in served or node.gone_at is not None:
             continue
         detail = Advice.of(
-            "Its agent was revoked, so its guests are not patched. To patch them, ", missing_agent.JOIN, "."
+            "Its agent was revoked, so its guests are not patched. To patch them, ", capability.HOW_TO_UPGRADE, "."
         )
         if agent.cluster_pk is None:
             detail = Advice.of(detail, f" Otherwise the node is forgotten {ABANDONED_DAYS} days after the revocation.")
@@ -122,7 +122,7 @@ def _expiring_access(tx: Tx, agents: Sequence[Agent], now: datetime) -> Iterator
         title = f"A Proxmox VE API token of {agent.hostname} {'expired' if end <= now else 'expires'} on {end:%Y-%m-%d}"
         cause = "Its agent needs the token to read and protect guests."
         problem = _problem(agent, "proxmox_token_expires", "bad" if end <= now else "warn", title, cause, AT_ONCE)
-        yield replace(problem, advice=Advice.of("To renew it, ", missing_agent.JOIN, "."))
+        yield replace(problem, advice=Advice.of("To renew it, ", capability.HOW_TO_UPGRADE, "."))
 
 
 def _doubtful_policies(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Problem]:
@@ -150,7 +150,11 @@ def _other_versions(agents: Sequence[Agent]) -> Iterator[Problem]:
     own = release_of(__version__) or MIN_AGENT
     releases = [(agent, release_of(agent.version) or own) for agent in agents if not capability.is_nannyagent(agent)]
     upgrade = Advice.of(
-        "To upgrade, ", missing_agent.JOIN, "; for an agent from a wheelhouse, ", Action.UPDATE_AGENT("NAME"), "."
+        "To upgrade, ",
+        capability.HOW_TO_UPGRADE,
+        "; for an agent from a wheelhouse, ",
+        Action.UPDATE_AGENT("NAME"),
+        ".",
     )
     if found := [agent for agent, release in releases if release < MIN_AGENT]:
         title = f"{counted(len(found), 'agent is', 'agents are')} outdated"

@@ -1,7 +1,6 @@
 """Patch the guests that a person has chosen, in a rollout with the default safeguards."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import Annotated, Any
 
 from fastapi import Form, Query, Response
@@ -19,7 +18,6 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.target_id import TargetId
-from nanny_ops.control.gate.interruption import HOW_TO_OVERRIDE
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import review as patch_review
@@ -107,12 +105,9 @@ async def _show(visit: Visit, guests: Guests, choice: Choice) -> Response:
         obstacle = str(rollout_plan.left_out_reason(error)) if len(guests) == 1 else error.problem
         exclusion = left_alone.exclusion_of(guests[0], visit.now) if len(guests) == 1 else None
         is_closed = error.details.get("left_out", {}).get("why") == "window"
-        obstacle = obstacle.replace(HOW_TO_OVERRIDE, "")  # the page has a form for that
         values = {"obstacle": Advice.of_error(error, obstacle), "exclusion": exclusion, "is_closed": is_closed}
         return visit.render("guest_patch.html", guests=guests, plan=None, **values)
-    # The form has a field in place of the option.
-    skipped = [replace(one, reason=one.reason.removesuffix(f" {HOW_TO_OVERRIDE}")) for one in plan.skipped]
-    described = plan_words.describe(replace(plan, skipped=skipped))
+    described = plan_words.describe(plan)
     warned = [f"{plan_words.join(names)}: {text}" for text, names in plan.warnings(brief=True).items()]
     warned += [plan.refusal] if plan.refusal else []
     return visit.render(

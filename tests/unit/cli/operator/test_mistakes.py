@@ -125,6 +125,16 @@ def test_a_hold_is_removed_with_the_options_that_added_it(run: Run, place: str) 
     assert [hold["id"] for hold in answer(run, "hold list")] == [other]
 
 
+@pytest.mark.parametrize(("held", "other"), [("--tag web1", "--guest web1"), ("--host pve1", "--tag pve1")])
+def test_a_hold_of_a_namesake_is_not_released(run: Run, held: str, other: str) -> None:
+    kept = answer(run, f"hold add nginx --reason r {held}")["id"]
+    with pytest.raises(NotFound, match=f"give nginx {held}"):
+        run(f"hold remove nginx {other}")
+    run(f"hold add nginx --reason r {other}")
+    run(f"hold remove nginx {other}")
+    assert [hold["id"] for hold in answer(run, "hold list")] == [kept]
+
+
 def test_a_package_that_is_held_twice_for_one_place_is_released_by_its_name(run: Run) -> None:
     run("hold add nginx --reason first --tag db")
     run("hold add nginx --reason second --days 3 --tag db")

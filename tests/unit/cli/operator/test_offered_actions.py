@@ -36,7 +36,10 @@ ARGUMENTS = {
     Action.RELEASE_HOLD: ["'shop 2.4.0' 'lib 1' --guest 101", "'shop 2.4.0' --host pve1"],
     Action.REPAIR: ["101", "101 --ignore-exclusion"],
     Action.RESTART_SERVICE: ["101 unit=shop.service"],
-    Action.SEARCH: ["101", "101 --ask --allow-vendor --ignore-exclusion"],
+    Action.SEARCH: ["101", "101 --allow-vendor --ignore-exclusion"],
+    Action.SEARCH_BY_HAND: ["101", "101 --ignore-exclusion"],
+    Action.SEARCH_WITH_COMMAND: ["101", "101 --ignore-exclusion"],
+    Action.SEARCH_WITH_PROBE: ["101", "101 --ignore-exclusion"],
     Action.UNDO: ["", FULL_ID],
 }
 

@@ -80,6 +80,11 @@ def test_a_button_finds_its_guest(console: TestClient) -> None:
     assert page(Action.ROLL_BACK("nanny-gone")) == "/console/search"
 
 
+def test_the_button_of_a_maintenance_names_each_node() -> None:
+    assert buttons.of(Action.PATCH_NODES("pve1", "pve2")).url == "/console/new-maintenance?node=pve1&node=pve2"
+    assert buttons.of(Action.PATCH_NODES("NODE")).url == "/console/new-maintenance"
+
+
 def test_an_argument_cannot_change_the_address_of_a_button() -> None:
     assert buttons.of(Action.REBOOT("a&to=b#/")).url == "/console/search?q=a%26to%3Db%23%2F&to=actions"
 
@@ -88,7 +93,7 @@ def test_an_argument_cannot_change_the_address_of_a_button() -> None:
     "action",
     [
         Action.REPAIR("101"),
-        Action.SEARCH("101", "--run", "COMMAND"),
+        Action.SEARCH_WITH_COMMAND("101"),
         Action.PATCH("HOST"),
         OfferedAction(code="of_a_later_release", command="nanny-ops x"),
     ],

@@ -43,7 +43,7 @@ async def test_a_requested_investigation_uses_a_hosted_model(database: Database,
 @pytest.mark.parametrize(
     "host", ["LocalHost", "127.0.0.1", "[::1]", "10.1.2.3", "172.31.0.1", "192.168.1.9", "[fd00::1]"]
 )
-def test_a_model_on_this_machine_or_at_a_private_address_is_local(host: str) -> None:
+def test_ollama_on_this_machine_or_at_a_private_address_is_local(host: str) -> None:
     assert ModelSettings(provider="openai", model="qwen3:8b", base_url=f"http://{host}:11434/v1").is_local
 
 
@@ -51,13 +51,17 @@ def test_a_model_on_this_machine_or_at_a_private_address_is_local(host: str) -> 
     "values",
     [
         {"base_url": ""},
-        *({"base_url": f"http://{host}/v1"} for host in ("ollama", "localhost.example.com", "10.0.0.1.example.com")),
-        *({"base_url": f"http://{host}/v1"} for host in ("172.32.0.1", "192.0.2.1", "[2001:db8::1]", "[abc]")),
+        *(
+            {"base_url": f"http://{host}:11434/v1"}
+            for host in ("ollama", "localhost.example.com", "10.0.0.1.example.com")
+        ),
+        *({"base_url": f"http://{host}:11434/v1"} for host in ("172.32.0.1", "192.0.2.1", "[2001:db8::1]", "[abc]")),
         {"base_url": "https://example.com/@localhost/v1"},
+        *({"base_url": url} for url in ("http://localhost:4000/v1", "http://10.1.2.3:3000/openai/v1", "http://[::1]")),
         {"provider": "anthropic"},
         {"api_key": "key"},
         {"api_key_file": "/etc/key"},
-        *({"model": name} for name in ("tensorzero::function_name::f", "gpt-oss:120b-cloud", "glm-4.6:cloud")),
+        *({"model": name} for name in ("gpt-oss:120b-cloud", "glm-4.6:cloud")),
     ],
 )
 def test_a_model_that_may_be_hosted_is_not_local(values: dict[str, str]) -> None:

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.support.hints import command_hint, everyday_task, suggestion, vocabulary
-from nanny_ops.cli.operator.support.hints.reference_only import SPELLINGS
 from nanny_ops.cli.operator.support.hints.typed_line import (
     TypedLine,
     arguments_of,
@@ -92,7 +91,7 @@ def _for_option(ctx: Any, name: str, words: Sequence[str]) -> str:
         return "Without --apply this command changes nothing, and with it, it asks nothing."
     if (opposite := f"--no-{name.lstrip('-')}") in options:
         return f"{name} is the default and takes no value; {opposite} switches it off."
-    visible = [known for known, option in options.items() if not option.hidden and known not in SPELLINGS]
+    visible = [known for known, option in options.items() if not option.hidden]
     if meant := vocabulary.option_for(name, visible):
         said = f"Did you mean {meant}? {options[meant].help or ''}".rstrip()
         return said + _examples(ctx, [meant]) if meant == "--exclude" else said  # it is for packages, not guests

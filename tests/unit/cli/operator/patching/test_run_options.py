@@ -114,3 +114,11 @@ def test_no_host_is_rebooted_unless_a_selection_is_told_to(run: Run) -> None:
 def test_a_second_way_to_patch_starts_nothing(fleet: TestClient, line: str) -> None:
     assert CliRunner().invoke(main.app, line).exit_code != 0
     assert fleet.get("/api/orders").json()["total"] == 0
+
+
+@pytest.mark.parametrize("option", ["--guest", "--tag", "--pool", "--node", "--cluster"])
+@pytest.mark.parametrize("command", ["schedule add wide sat 02:00 --os debian", "schedule change weekly"])
+def test_an_empty_criterion_does_not_widen_a_schedule(run: Run, command: str, option: str) -> None:
+    run("schedule add weekly sun 02:00 --os debian --tag web")
+    with pytest.raises(SettingsError, match=f"{option} is empty"):
+        run(f"{command} {option} ,")

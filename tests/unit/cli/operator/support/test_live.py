@@ -27,10 +27,10 @@ TALE: list[tuple[str, dict[str, Any]]] = [
 ]
 
 
-def live(*names: str, **options: Any) -> tuple[Live, io.StringIO]:
+def live(**options: Any) -> tuple[Live, io.StringIO]:
     to = io.StringIO()
-    orders = {f"p{number}": FollowedOrder(name, Meter(["script"])) for number, name in enumerate(names or ("web",), 1)}
-    return Live(orders, to=to, **{"as_json": False, "on_terminal": False, **options}), to
+    followed = FollowedOrder("web", Meter(["script"]))
+    return Live(followed, to=to, **{"as_json": False, "on_terminal": False, **options}), to
 
 
 def test_a_pipe_gets_lines() -> None:
@@ -45,15 +45,13 @@ def test_a_pipe_gets_lines() -> None:
         "p1 web completed ok",
         "last",
     ]
-    assert shown.outcomes == ["ok"]
 
 
-def test_a_terminal_gets_a_bar_for_each_and_one_for_all() -> None:
-    shown, to = live("web", "db", on_terminal=True)
+def test_a_terminal_gets_a_bar() -> None:
+    shown, to = live(on_terminal=True)
     shown.show(TALE)
     text = to.getvalue()
-    assert "web | Setting up a (1)" in text
-    assert "1 of 2" in text
+    assert "Setting up a (1)" in text
     assert "\x1b[2J" not in text
     assert "\u2501" in text
 
@@ -75,11 +73,11 @@ def test_a_playbook_run_is_a_line_for_each_event(capsys: pytest.CaptureFixture[s
         ("end", {"id": "run-1", "summary": {"ok": 1}}),
     ]
     to = io.StringIO()
-    Live({}, as_json=False, to=to, on_terminal=False).show(events)
+    Live(None, as_json=False, to=to, on_terminal=False).show(events)
     lines = to.getvalue().splitlines()
     assert lines[:2] == ["PLAY Facts", "  TASK Report"]
     assert lines[2:] == ["    pve1 ok 0.5 s: a\N{REPLACEMENT CHARACTER}[2J b", "ENDED ok"]
-    Live({}, as_json=True, to=to).show(events)
+    Live(None, as_json=True, to=to).show(events)
     assert [json.loads(line)["seq"] for line in capsys.readouterr().out.splitlines()] == [7, 8, 9, 11]
 
 
@@ -100,11 +98,13 @@ def test_interrupt_prints_the_resume_and_cancel_commands() -> None:
 
     shown, to = live()
     with pytest.raises(typer.Exit) as left:
-        follow(cast("Client", Interrupted()), "patches", "p1", shown, commands="AGAIN p1", cancel="CANCEL p1")
+        follow(cast("Client", Interrupted()), "patches", "p1", shown)
     assert left.value.exit_code == 130
     lines = to.getvalue().splitlines()
     assert "(it broke)" in lines[1]
-    assert lines[-1] == "p1 keeps running. 'AGAIN p1' shows it again; 'CANCEL p1' cancels it."
+    assert lines[-1] == (
+        "p1 keeps running. 'nanny-ops task watch p1' shows it again; 'nanny-ops task cancel p1' cancels it."
+    )
 
 
 def test_a_line_without_end_is_shown_in_parts() -> None:

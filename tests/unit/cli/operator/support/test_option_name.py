@@ -5,6 +5,7 @@ import typer.main
 
 from nanny_ops.cli.operator import main as operator
 from nanny_ops.cli.operator.support.option_name import with_option_names
+from nanny_ops.control.gate.interruption import HOW_TO_OVERRIDE
 
 
 @pytest.mark.parametrize(
@@ -36,6 +37,14 @@ def test_messages_without_a_known_field_are_unchanged() -> None:
     command = typer.main.get_command(operator.app)
     assert with_option_names("'x' is no address.", {"field": "email"}, ["user", "add"], command) == "'x' is no address."
     assert with_option_names("scopes: hm", {}, ["token", "add"], command) == "scopes: hm"
+
+
+@pytest.mark.parametrize(
+    "line", ["patch web1", "reboot web1", "patch downgrade web1", "snapshot rollback 101", "release-upgrade run web1"]
+)
+def test_the_override_of_a_window_names_the_option(line: str) -> None:
+    told = with_option_names(HOW_TO_OVERRIDE, {}, line.split(), typer.main.get_command(operator.app))
+    assert told == "To go ahead now, give a reason with --emergency."
 
 
 def test_a_field_within_a_message_becomes_its_option() -> None:
