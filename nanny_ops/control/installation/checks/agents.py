@@ -159,7 +159,8 @@ def _other_versions(agents: Sequence[Agent]) -> Iterator[Problem]:
     if found := [agent for agent, release in releases if release < MIN_AGENT]:
         title = f"{counted(len(found), 'agent is', 'agents are')} outdated"
         cause = f"Nothing is scanned or patched on {_versions(found)}, because tasks need {MIN_AGENT_TEXT} or later."
-        yield _of_versions("agents_outdated", "bad", title, cause, upgrade, AT_ONCE)
+        # The installer upgrades the agents shortly after it has started the new control plane.
+        yield _of_versions("agents_outdated", "bad", title, cause, upgrade, SOON)
     if found := [agent for agent, release in releases if MIN_AGENT <= release < own]:
         title = f"{counted(len(found), 'agent is', 'agents are')} older than the control plane"
         cause = f"The fixes of {__version__} are missing on {_versions(found)}."

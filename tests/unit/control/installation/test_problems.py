@@ -118,12 +118,13 @@ def test_only_the_last_reading_of_a_disk_counts(home: Forgotten) -> None:
         assert list(home.problems()) == codes
 
 
-def test_an_agent_below_the_minimum_is_announced_at_once_with_its_upgrade(home: Forgotten) -> None:
+def test_an_agent_below_the_minimum_is_announced_once_an_upgrade_would_have_ended(home: Forgotten) -> None:
     home.database.write_now(lambda tx: agent_store.change(tx, home.ids["pve2"], version="0.9.0"))
     problem = home.problems()["agents_outdated"]
     assert "Nothing is scanned or patched on pve2 (0.9.0)" in problem.cause
     assert "'nanny-ops join'" in problem.detail
-    assert home.later(minutes=1) == ["agents_outdated"]
+    assert (home.later(minutes=1), home.later(minutes=5)) == ([], [])
+    assert home.later(minutes=5) == ["agents_outdated"]
 
 
 def test_an_agent_that_is_only_older_than_the_control_plane_is_announced_after_a_week(
