@@ -35,7 +35,7 @@ class Bounds:
 
     node: int = 4
     storage: int = 4
-    cluster: int = 16
+    cluster: int = 20
     rest: Pause = field(default_factory=Pause)
 
 
