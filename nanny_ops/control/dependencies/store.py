@@ -100,5 +100,7 @@ def remote_storages(tx: Tx, scope: str) -> list[RemoteStorage]:
 
 def guests_of(tx: Tx, team_id: str, scope: str) -> list[Guest]:
     """Return the guests of a scope with their configurations."""
+    if (whole := tx.cached(("guests", team_id))) is not None:
+        return [guest for guest in whole if guest.scope == scope and guest.gone_at is None]
     query = select(guests).where(_IS_PRESENT, guests.c.scope == scope).order_by(guests.c.vmid)
     return [Guest(**row._mapping) for row in tx.connection.execute(query, {"team": team_id})]
