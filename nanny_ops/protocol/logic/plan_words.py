@@ -388,7 +388,7 @@ def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     shared = Counter(target.doubt for target in targets)
     # A doubt is a sentence on one target.
     words = {doubt: f"For each: {doubt}" if number > 1 else doubt for doubt, number in shared.items()}
-    return _by_reason("Recently failed", [(words[target.doubt], target.name) for target in targets if target.doubt])
+    return _by_reason("In doubt", [(words[target.doubt], target.name) for target in targets if target.doubt])
 
 
 def _cautions(targets: Sequence[PlannedTarget]) -> Iterator[str]:

@@ -18,6 +18,10 @@ from nanny_ops.protocol.text.printed_command import join, quote
 #: These disks of a VM have no file system.
 _FIRMWARE = ("efidisk", "tpmstate")
 _NEW_ID = "id=$(pvesh get /cluster/nextid)"
+#: A node lacks guestmount. Its recommended packages would include Debian's kernel.
+_GET_READER = "(command -v guestmount || apt install --no-install-recommends guestmount libguestfs-xfs)"
+#: Proxmox VE deactivates the volumes of a new copy, and has no command to activate them without starting the VM.
+_ACTIVATE = "perl -MPVE::Storage -e 'PVE::Storage::activate_volumes(PVE::Storage::config(), [@ARGV])'"
 
 
 @dataclass(frozen=True)
@@ -28,6 +32,8 @@ class _Access:
     opening: list[str] = field(default_factory=list)
     closing: list[str] = field(default_factory=list)
     mount_options: str = "nodev,nosuid"
+    #: It is never guessed, since a VM could write a header to its disk that names a file of the node.
+    format: str = "raw"
 
 
 _FOLDER = "bind,ro,nodev,nosuid"
@@ -41,11 +47,9 @@ def with_commands(state: KeptState, plan: Plan, label: str) -> KeptState:
     if plan.method == "backup" or len(found) < len(volumes) or not found:
         opening, closing = _through_stopped_copy(state, plan, folder)
     else:
-        opening = [command for access in found.values() for command in access.opening]
-        mounts, closing = (_of_container if plan.guest.kind == "lxc" else _of_machine)(found, folder)
-        opening += mounts
-        closing += [command for access in found.values() for command in access.closing]
-    lines = " && ".join([f"mkdir -m 700 {folder}", *opening]), " && ".join(closing)
+        opening, closing = _directly(found, plan, folder)
+    needed = [] if plan.guest.kind == "lxc" else [_GET_READER]
+    lines = " && ".join([*needed, f"mkdir -m 700 {folder}", *opening]), closing
     if len(removal := _removal(state, plan)) <= MAX_COMMAND:  # a command must never be cut
         state = replace(state, remove_command=removal)
     if max(map(len, lines)) > MAX_COMMAND:
@@ -62,15 +66,22 @@ def _removal(state: KeptState, plan: Plan) -> str:
     return f"pvesh set {path} --protected 0 && pvesh delete {path}"
 
 
-def _of_container(found: Mapping[str, _Access], folder: str) -> tuple[list[str], list[str]]:
-    opening = [f"mount -m -o {access.mount_options} {access.path} {folder}/{key}" for key, access in found.items()]
-    places = " ".join(f"{folder}/{key}" for key in found)
-    return opening, [f"umount {places}", f"rmdir {places} {folder}"]
+def _directly(found: Mapping[str, _Access], plan: Plan, folder: str) -> tuple[list[str], str]:
+    """Return the steps that open the volumes, and the line that closes them, also after one of those steps failed."""
+    opening = [command for access in found.values() for command in access.opening]
+    closing = [command for access in found.values() for command in access.closing]
+    if plan.guest.kind == "lxc":
+        opening += [f"mount -m -o {one.mount_options} {one.path} {folder}/{key}" for key, one in found.items()]
+        places = " ".join(f"{folder}/{key}" for key in found)
+        return opening, "; ".join([f"umount {places}", *closing, f"rmdir {places} {folder}"])
+    mount, unmount = _guestmount(" ".join(f"--format={one.format} -a {one.path}" for one in found.values()), folder)
+    return [*opening, mount], "; ".join([unmount, *closing, f"rmdir {folder}"])
 
 
-def _of_machine(found: Mapping[str, _Access], folder: str) -> tuple[list[str], list[str]]:
-    disks = " ".join(f"-a {access.path}" for access in found.values())
-    return [f"guestmount --ro {disks} -i {folder}"], [f"guestunmount {folder}", f"rmdir {folder}"]
+def _guestmount(disks: str, folder: str) -> tuple[str, str]:
+    """Return the commands that mount and unmount a VM's disks; those stay busy for a moment after guestunmount."""
+    unmount = f"pid=$(cat {folder}.pid) && guestunmount {folder} && tail --pid=$pid -f /dev/null"
+    return f"guestmount --ro --pid-file {folder}.pid {disks} -i {folder}", unmount
 
 
 def _access(plan: Plan, key: str, volume: str, label: str) -> _Access | None:
@@ -106,7 +117,7 @@ def _of_file(storage: Mapping[str, Any], name: str, label: str, key: str) -> _Ac
     copy = f"{storage['path']}/{label}-{key}"
     if name.endswith(".qcow2") and not storage.get("snapshot-as-volume-chain"):
         convert = join(["qemu-img", "convert", "-U", "-l", f"snapshot.name={label}", "-O", "qcow2", file, copy])
-        return _Access(quote(copy), [f"(umask 77 && {convert})"], [join(["rm", copy])])
+        return _Access(quote(copy), [f"(umask 77 && {convert})"], [join(["rm", copy])], format="qcow2")
     if storage.get("type") != "btrfs":
         return None
     if name.endswith(".subvol"):
@@ -115,7 +126,7 @@ def _of_file(storage: Mapping[str, Any], name: str, label: str, key: str) -> _Ac
     return _Access(quote(f"{copy}/disk.raw"), [create], [join(["btrfs", "subvolume", "delete", copy])])
 
 
-def _through_stopped_copy(state: KeptState, plan: Plan, folder: str) -> tuple[list[str], list[str]]:
+def _through_stopped_copy(state: KeptState, plan: Plan, folder: str) -> tuple[list[str], str]:
     """Return the commands for a copy of the whole guest, which is never started. Its ID is noted in the folder."""
     program, name = plan.guest.program, quote(state.name)
     storage = quote((plan.volumes.get("rootfs") or min(plan.volumes.values(), default="local")).partition(":")[0])
@@ -130,8 +141,12 @@ def _through_stopped_copy(state: KeptState, plan: Plan, folder: str) -> tuple[li
         opening += ["pct mount $id", f"mount --rbind /var/lib/lxc/$id/rootfs {folder}", f"mount --make-rslave {folder}"]
         closing = [f"umount -R {folder}", "pct unmount $id"]
     else:
-        volumes = f'$(pvesm list {storage} --vmid $id | grep -o "^[^ ]*-disk-[^ ]*")'
-        disks = f"$(for volume in {volumes}; do echo -a $(pvesm path $volume); done)"
-        opening.append(f"guestmount --ro {disks} -i {folder}")
-        closing = [f"guestunmount {folder}"]
-    return opening, [f"id=$(cat {folder}.id)", *closing, f"{program} destroy $id", f"rm -d {folder}.id {folder}"]
+        # guestmount does not understand the paths of Ceph and iSCSI, but QEMU follows them from an empty overlay.
+        listing = f"pvesm list {storage} --vmid $id | grep -e -disk-"
+        overlay = f"qemu-img create -q -f qcow2 -F $format -b $(pvesm path $volume) {folder}.disk${{volume##*-}}"
+        mount, unmount = _guestmount(f'--format=qcow2 $(printf " -a %s" {folder}.disk*)', folder)
+        opening += [f'{_ACTIVATE} $({listing} | cut -d " " -f 1)']
+        opening += [f"{listing} | while read volume format rest; do {overlay}; done", mount]
+        closing = [unmount, f"rm {folder}.disk*"]
+    closing += [f"{program} destroy $id", f"rm -d {folder}.id {folder}"]
+    return opening, " && ".join([f"id=$(cat {folder}.id)", *closing])

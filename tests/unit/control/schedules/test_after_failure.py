@@ -217,7 +217,7 @@ def test_a_guest_whose_check_fails_is_no_canary(fleet: PackagedFleet, after_fail
     fleet.schedule(after_failure=after_failure)
     fleet.night()
     assert (fleet.begun()[0], fleet.pending(), fleet.runs()[0].result[:7]) == ("wiki", {}, "partial")
-    assert "Recently failed: shop. Its last patch did not succeed (partial)" in described(fleet)
+    assert "In doubt: shop. Its last patch did not succeed (partial)" in described(fleet)
 
 
 def test_a_rollout_that_an_admin_has_halted_still_blocks(fleet: PackagedFleet) -> None:

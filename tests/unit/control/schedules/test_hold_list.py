@@ -426,10 +426,10 @@ def test_a_held_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: Pack
     assert [one.reason for one in spec.held_back] == ["2 was in a failed patch of shop."]
     preview = cli("schedule", "preview", schedule).output
     assert "Held by nanny-ops: cart 2 on shop" in preview
-    assert "Recently failed" not in preview
+    assert "In doubt" not in preview
     sim.publish("cart")
     sim.check()
-    assert "Recently failed: shop." in cli("schedule", "preview", schedule).output
+    assert "In doubt: shop." in cli("schedule", "preview", schedule).output
 
 
 @pytest.mark.safeguard

@@ -262,7 +262,7 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
 
     lab.guests["shop"].broken_by.clear()  # the admin has mended its configuration
     said("hold remove cart")
-    assert "Recently failed: shop." in said("schedule preview week")
+    assert "In doubt: shop." in said("schedule preview week")
     assert_all_agree(lab, terminal, RELEASED)
 
     assert_night(lab, terminal, RELEASED)
