@@ -13,7 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import kind as downgrade_kind
 from nanny_ops.control.downgrades import steps, symptoms
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
-from nanny_ops.control.downgrades.search import ordering
+from nanny_ops.control.downgrades.search import bisection, ordering
 from nanny_ops.control.failures import failure_history, recent_updates, searches
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store, wakeup_store
@@ -64,6 +64,13 @@ def after_repair(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | Non
 def search_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:
     """Return the search that has followed a task; None without one."""
     return order_store.find(tx, searches.id_after(order.id))
+
+
+def suspected_packages(search: SearchProgress) -> set[str]:
+    """Return the packages that a search may still find faulty; the guest has passed a test with all others."""
+    left = None if search.delayed else bisection.smallest_working(search.steps)  # a passed test may prove too short
+    updates = (one for one in search.candidates if left is None or one.source in left)
+    return {package.name for update in updates for package in update.packages}
 
 
 def _needs_search(order: StoredOrder, report: PatchReport) -> bool:

@@ -266,6 +266,8 @@ def _has_something_to_check(run: Run, target: Target, machine: Candidate) -> boo
 def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate) -> Obstacle | None:
     if target.orders.failed_check:  # if its agent is away, the order expires, and that event brings the report
         return None
+    if reason := bisection.wait_reason(run, target):  # first, since it may hold up every target in each step
+        return Obstacle(Answer.WAIT, reason)
     changes = run.request.policy.mode == "apply" and target.step != "probe"
     if changes and (found := PatchGate.for_rollout(fleet, run.request).obstacle(machine, target.step)):
         return found
@@ -275,7 +277,6 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
         return Obstacle(Answer.WAIT_BRIEFLY, f"No agent is online on {machine.node}.")
     reason = version_limit.wait_reason(run, target) or _rehearsal_reason(run, target, machine)
     reason = reason or others.wait_reason(run, target) or catch_up.wait_reason(run, target)
-    reason = reason or bisection.wait_reason(run, target)
     return Obstacle(Answer.WAIT, reason) if reason else None
 
 

@@ -55,7 +55,7 @@ def wait_reason(run: Run, target: Target) -> str:
 
 def _candidates(search: StoredOrder) -> set[str]:
     state = search.result_as(Progress).search
-    return {package.name for update in (state.candidates if state else ()) for package in update.packages}
+    return automatic.suspected_packages(state) if state else set()
 
 
 def _must_stop(run: Run, task: StoredOrder) -> bool:

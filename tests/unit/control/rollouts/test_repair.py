@@ -87,10 +87,11 @@ def test_the_others_skip_only_the_faulty_update(
     assert [name for name, guest in fleet.guests.items() if guest.restorable] == ["shop"]
 
 
-def test_a_patch_waits_for_a_search_among_its_own_updates(database: Database, now: datetime) -> None:
-    packages = {"shop": ALL, "slow": ["x"], "wiki": ALL[:-1], "www": ["y"]}
+@pytest.mark.parametrize("harmless", ["y", "libssl"], ids=["no candidate", "a candidate that has passed"])
+def test_a_patch_waits_while_a_search_suspects_its_updates(database: Database, now: datetime, harmless: str) -> None:
+    packages = {"shop": ALL, "slow": ["x"], "wiki": ALL[:-1], "www": [harmless]}
     fleet = PackagedFleet(database, now, packages)
-    fleet.publish(*ALL, "x", "y")
+    fleet.publish(*dict.fromkeys([*ALL, "x", harmless]))
     for guest in fleet.guests.values():
         vars(guest).update(has_saved_packages=True, broken_by={("b", 2)}, names_suspects=False)
     fleet.machines["slow"].seconds = 90
