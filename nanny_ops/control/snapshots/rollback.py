@@ -179,7 +179,7 @@ def discarded(tx: Tx, order: StoredOrder) -> ResultRecord:
     states = msgspec.convert((order.result or {}).get("kept_states", []), list[KeptState])
     # The guest has written nothing since its shutdown for the kept state.
     end = next((parse_reported(one.made_at) for one in states), None) or order.finished_at
-    start = row and (row.made_at or row.created_at)
+    start = (row.made_at or row.created_at) if row else None
     seconds = int((end - start).total_seconds()) if start and end and start <= end else None
     periods = data_loss.periods(stamp_optional(start), seconds)
     return data_loss.kept(states).adding(data_loss=data_loss.describe(periods, 1, None))
