@@ -108,6 +108,9 @@ def tune_interpreter() -> None:
     sys.setswitchinterval(0.001)
     # The loaded code never becomes garbage, and a full collection visits every object of every stream.
     gc.freeze()
+    # The overview of 3,000 guests holds tens of thousands of objects for a moment, and would spend a sixth of its time
+    # in collections. Those are rare now, so the older generations take part in more of them.
+    gc.set_threshold(100_000, 1, 2)
 
 
 def allow_open_files() -> None:
