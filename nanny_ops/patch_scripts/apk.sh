@@ -35,6 +35,7 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
 . "${0%/*}/unsupplied.sh"
+. "${0%/*}/overwritten.sh"
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"
@@ -122,25 +123,49 @@ why_left() { # name
     echo kept_back
 }
 
+# awk: an address without its credentials, which apk masks, and without the end that apk may add or remove.
+awk_address='function address(url) {
+    sub(/:\/\/[^\/]*@/, "://", url); sub(/(\/[^\/]*\/APKINDEX\.tar\.gz|\/+)$/, "", url)
+    return url
+}
+'
+# Write the addresses of the main and community repositories of a stable release to $work/own-repositories. Vendors use
+# the same paths, but only Alpine's indexes have a Git tag of that release as their description, such as v3.21.2-40-g1a2b3c4.
+list_own_repositories() {
+    : >"$work/own-repositories"
+    apk_ --no-network version --indexes || return
+    awk "$awk_address"'{ url = $NF; gsub(/^\[|\]$/, "", url); url = address(url); split($1, part, ".") }
+        $1 ~ /^v[0-9]+\.[0-9]+\.[0-9]+([-_]|$)/ && url ~ ("/(" part[1] "[.]" part[2] "|latest-stable)/(main|community)$") { print url }
+    ' "$said" >"$work/own-repositories"
+}
 # A repository keeps only its newest version, so one that none offers any more has the origin of the next newer one.
 list_inventory() {
+    list_own_repositories >/dev/null || { cat "$said.errors" >&2 && return; }
     # shellcheck disable=SC2046 # names hold no blanks
     apk_ policy $(installed | cut -f 1) >/dev/null
-    awk -v OFS='\t' -v own="$pin_package" 'FILENAME == ARGV[1] {
+    awk -v OFS='\t' -v own="$pin_package" "$awk_address"'FILENAME == ARGV[1] { is_own[$0] = 1; next }
+        FILENAME == ARGV[2] {
             if (/ policy:$/) { name = $1; has = 0 }
             else if ($1 ~ /lib\/apk\/db\/installed/) has = 1
             else if (/^    / && has && !(name in origin) && $1 !~ /^\/var\/tmp\/nanny-|^etc\/apk\/cache/) {
                 where = $NF; sub(/:\/\/[^\/]*@/, "://", where)
-                origin[name] = where ~ /\/(v[0-9.]+|latest-stable)\/(main|community)\/?$/ ? "Alpine" : where ~ /\/edge\/[a-z]+\/?$/ ? "Alpine edge" : where
+                origin[name] = (address(where) in is_own) ? "Alpine" : address(where) ~ /\/edge\/[a-z]+\/?$/ ? "Alpine edge" : where
             }
             next
         }
         function flush() { if (field["P"] != own) print field["P"], field["V"], field["A"], field["o"], "", "", origin[field["P"]]; split("", field) }
-        /^[PVAo]:/ { field[substr($0, 1, 1)] = substr($0, 3) } $0 == "" { flush() } END { flush() }' "$said" "$records/installed"
+        /^[PVAo]:/ { field[substr($0, 1, 1)] = substr($0, 3) } $0 == "" { flush() } END { flush() }' "$work/own-repositories" "$said" "$records/installed"
 }
 package_files() {
     awk '/^P:/ { name = substr($0, 3) } /^F:/ { folder = substr($0, 3) } /^R:/ { print name "\t/" folder "/" substr($0, 3) }' "$records/installed" ||
         mark_code_unread
+}
+# apk cannot audit single packages. It leaves out the protected folders, such as /etc, whose files an upgrade keeps.
+changed_files() {
+    # shellcheck disable=SC2086 # words without blanks
+    apk --cache-dir "$work/cache" --no-network $quiet audit --system >"$work/verified" 2>"$work/verify-errors" || return
+    package_files | awk -F '\t' 'FILENAME == ARGV[1] { is_replaced[$1] = 1; next }
+        FILENAME == ARGV[2] { if (sub(/^U /, "/")) differs[$0] = 1; next } ($1 in is_replaced) && ($2 in differs)' "$1" "$work/verified" -
 }
 install_times() {
     # apk records only the time of its last change.
@@ -204,12 +229,6 @@ fi
 
 # --- repositories of another release -------------------------------------------------------------------------------------
 
-# awk: an address without its credentials, which apk masks, and without the end that apk may add or remove.
-awk_address='function address(url) {
-    sub(/:\/\/[^\/]*@/, "://", url); sub(/(\/[^\/]*\/APKINDEX\.tar\.gz|\/+)$/, "", url)
-    return url
-}
-'
 list_sources() { # file, line
     for file in "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list "$root"/lib/apk/repositories.d/*.list; do
         [ -f "$file" ] || continue

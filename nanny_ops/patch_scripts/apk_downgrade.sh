@@ -2,10 +2,10 @@
 # The part of originals.sh that is apk's own.
 suffix=apk
 
-# Only the main and community repositories of a stable release count as the distribution.
 update_origins() { # plan
-    awk -F '\t' -v OFS='\t' "$awk_series"'{ is_own = $4 ~ /\/(v[0-9.]+|latest-stable)\/(main|community)\/?$/
-        print $1, (is_own && !is_new_series($2, $3) ? "distribution" : "vendor") }' "$1"
+    list_own_repositories >/dev/null # after a failure, no update counts as the distribution's
+    awk -F '\t' -v OFS='\t' "$awk_series$awk_address"'FILENAME == ARGV[1] { is_own[$0] = 1; next }
+        { print $1, ((address($4) in is_own) && !is_new_series($2, $3) ? "distribution" : "vendor") }' "$work/own-repositories" "$1"
 }
 # apk lists a repository beside its database only for the very package that is installed. "apk fetch" takes the newest
 # version of a name, so that package has to be the last one.
@@ -18,6 +18,9 @@ offered_versions() { # names
 download() {
     # shellcheck disable=SC2046 # names hold no blanks
     apk_ fetch --output "$fetched_folder" $(cut -f 1 "$work/wanted")
+}
+note_configuration() { # apk moves no edited file aside
+    :
 }
 begin_keeping() {
     :

@@ -25,8 +25,8 @@ installed_versions() {
 is_older() { # version, other version
     case $(apk version -t "$1" "$2") in '<') ;; = | '>') return 1 ;; *) return 2 ;; esac
 }
-newer_versions() {
-    :
+newer_versions() { # a repository has no versions between
+    cat "$work/pin-added"
 }
 
 applied_pins() {

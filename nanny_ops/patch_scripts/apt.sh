@@ -57,6 +57,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_removal.sh"
 . "${0%/*}/apt_replacement.sh"
 . "${0%/*}/apt_blocked.sh"
+. "${0%/*}/overwritten.sh"
 . "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
 . "${0%/*}/apt_hook.sh"

@@ -121,7 +121,9 @@ run_downgrade() {
     code=0
     : >"$work/policy"
     prepare_downgrade
+    report_overwritten "$work/planned"
     if $dry_run; then report_pending; finish "$work/planned"; fi
+    copy_overwritten
     report_when_stopped
     pin_downgrades
     [ ! -s "$work/way-back" ] || install_way_back

@@ -35,6 +35,7 @@ lock_words='another copy is running|waiting for process with pid|failed to obtai
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
 . "${0%/*}/unsupplied.sh"
+. "${0%/*}/overwritten.sh"
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"

@@ -56,6 +56,9 @@ obeyed_pins() {
 }
 # AlmaLinux and RHEL keep the versions between, of which dnf would take the newest that is not pinned.
 newer_versions() { # names
-    timeout 60 dnf -q "$unfiltered" '--setopt=*.skip_if_unavailable=True' repoquery --available --qf '%{name}|%{epoch}:%{version}-%{release}|%{arch}
+    timeout 50 dnf -q "$unfiltered" '--setopt=*.skip_if_unavailable=True' repoquery --available --qf '%{name}|%{epoch}:%{version}-%{release}|%{arch}
 ' "$@" 2>/dev/null </dev/null | grep '|' | tr '|' '\t' | by_name | tr '\t' ' '
+}
+refresh_indexes() {
+    timeout 45 dnf -q '--setopt=*.skip_if_unavailable=True' --refresh makecache
 }

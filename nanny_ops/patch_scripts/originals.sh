@@ -11,6 +11,7 @@
 #   torn_packages     print the packages whose files are not all in place; unfinished_packages may print more
 #   try_way_back      print the changes that the files would make (name, old version, version); false if it is refused
 #   install_way_back  install them
+#   note_configuration  record what a downgrade has to know of the configuration files before an update
 #   list_updates      write $work/available, from the indexes that are there if "is_cached" is set
 keeps_installed=true keeps_downloads=false
 fetched_folder=$saved_packages/.fetched
@@ -141,6 +142,7 @@ before_install() {
     $saving || return 0
     save_packages "$work/plan"
     ! $dry_run || return 0
+    note_configuration
     begin_saving "$work/plan"
     # The new versions come first: a search needs them to install an update again.
     incoming=$(room_needed "$work/plan" | cut -d ' ' -f 1)

@@ -33,6 +33,7 @@ lock_words='unable to lock database'
 . "${0%/*}/node.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
+. "${0%/*}/overwritten.sh"
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 options "$@"
@@ -260,6 +261,13 @@ list_inventory() {
 }
 package_files() {
     { pacman -Ql </dev/null || mark_code_unread; } | grep -F -f "$work/stems" | sed "s/ /$tab/"
+}
+# A configuration file has "backup file:" instead of "warning:". Each package that was checked gets a line of totals.
+changed_files() {
+    # shellcheck disable=SC2046 # names hold no blanks
+    pacman --color never -Qkk $(cat "$1") >"$work/verified" 2>&1
+    sed -n -E "s,^warning: ([^ ]*): (/.*) \((Size|[A-Z0-9]* checksum) mismatch\)\$,\1$tab\2,p" "$work/verified"
+    [ "$(grep -c -E '^[^ ]*: ([0-9]+ total file|no mtree file)' "$work/verified")" -ge "$(grep -c . "$1")" ]
 }
 install_times() {
     stat -c "%n$tab%Y" "$database"/local/*/desc | sed 's|-[^-]*-[^-]*/desc\([^/]*\)$|\1|; s|.*/||'

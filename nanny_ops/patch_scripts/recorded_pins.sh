@@ -6,6 +6,7 @@
 #   package_sources     as save.sh describes it
 #   is_older            whether the first version is older than the second; the exit code 2 means that this is unknown
 #   newer_versions      print "NAME VERSION" for the offered versions of some packages
+#   refresh_indexes     fetch the package indexes, if newer_versions reads them
 #   apply_pins          make the package manager obey the pins on stdin, and no others of ours
 #   obeyed_pins         print those of the pins on stdin that its settings have
 #
@@ -53,6 +54,18 @@ replace_file() { # file, content; the file keeps its mode, and a link stays one
     return 1
 }
 
+# Add the offered versions to $work/pin-offered. A list that ends before the faulty version is incomplete, whatever the
+# exit code: a repository was skipped, or a rollback has restored older indexes. Then set "unlisted", and return false.
+list_between() {
+    # shellcheck disable=SC2046 # names hold no blanks
+    newer_versions $(cut -d ' ' -f 1 "$work/pin-added" | sort -u) >>"$work/pin-offered"
+    unlisted=$(awk 'FILENAME == ARGV[1] { has[$0] = 1; next } !($0 in has)' "$work/pin-offered" "$work/pin-added" | while read -r name faulty; do
+        # shellcheck disable=SC2013 # versions hold no blanks
+        for version in $(awk -v name="$name" '$1 == name { print $2 }' "$work/pin-offered"); do is_older "$faulty" "$version" && continue 2; done
+        echo "$name"
+    done | head -n 10 | paste -s -d , - | sed 's/,/, /g')
+    [ -z "$unlisted" ]
+}
 set_version_pins() { # the arguments of set_pins that name versions
     installed_versions >"$work/pin-versions" && package_sources >"$work/pin-sources" && read_pins >"$work/pinned" || return
     # Each request also stands for the installed packages of the same source and version.
@@ -61,13 +74,16 @@ set_version_pins() { # the arguments of set_pins that name versions
         $1 == "keep" || $1 == "add" { for (i = split($2 in kin ? members[kin[$2]] : $2, member, " "); i > 0; i--) print $1, member[i], $3, $2 in kin }
     ' "$work/pin-versions" "$work/pin-sources" - | sort -u >"$work/pin-requests"
     awk '$1 == "add" && $4 { print $2, $3 }' "$work/pin-requests" >"$work/pin-added"
-    # shellcheck disable=SC2046 # names hold no blanks
-    if [ -s "$work/pin-added" ]; then newer_versions $(cut -d ' ' -f 1 "$work/pin-added" | sort -u); fi | cat "$work/pin-added" - >"$work/pin-offered"
+    : >"$work/pin-offered"
+    [ ! -s "$work/pin-added" ] || list_between || { refresh_indexes >/dev/null 2>&1 </dev/null; list_between; } ||
+        pin_warning "The versions of $unlisted cannot be listed, so only the faulty version is pinned. \
+The system's own updates may install an earlier version with the same fault."
     while read -r kind name newest _; do
-        { cat "$work/pinned" && if [ "$kind" = add ]; then cat "$work/pin-offered"; fi; } | awk -v name="$name" '$1 == name && !seen[$2]++ { print $2 }' |
+        { cat "$work/pinned" && if [ "$kind" = add ]; then cat "$work/pin-added" "$work/pin-offered"; fi; } | awk -v name="$name" '$1 == name && !seen[$2]++ { print $2 }' |
             while read -r version; do
-                if [ "$version" = "$newest" ] || is_older "$version" "$newest"; then echo "$name $version"; fi
-            done
+                [ "$version" = "$newest" ] || is_older "$version" "$newest"
+                case $? in 0) echo "$name $version" ;; 1) ;; *) exit 1 ;; esac
+            done || return
     done <"$work/pin-requests" >"$work/pin-chosen"
     write_pins <"$work/pin-chosen"
 }

@@ -89,6 +89,28 @@ rpm_modified() {
     done
 }
 
+# As overwritten.sh describes it. Only packages with a file of another size or date are read in full.
+# shellcheck disable=SC2046 # names hold no blanks
+changed_files() {
+    differing_files '[ST]' --nofiledigest $(cat "$1") >"$work/suspects" || return
+    [ -s "$work/suspects" ] || return 0
+    rpm -q --qf '[%{=NAME}\t%{FILENAMES}\n]' $(cat "$1") >"$work/file-owners" || return
+    with_owners "$work/suspects" | cut -f 1 | sort -u >"$work/to-verify"
+    [ -s "$work/to-verify" ] || return 0
+    differing_files 5 $(cat "$work/to-verify") >"$work/suspects" && with_owners "$work/suspects"
+}
+# A configuration file, a document or a ghost has a letter before its path. The exit code is also 1 for a difference.
+differing_files() { # pattern of rpm's flags, arguments
+    flags=$1
+    shift
+    rpm -V --nodeps --noscripts "$@" >"$work/verified" 2>"$work/verify-errors" ||
+        { [ -s "$work/verified" ] && ! grep -q '^error: ' "$work/verify-errors"; } || return 1
+    sed -n "s|^[^ ]*${flags}[^ ]*    /|/|p" "$work/verified"
+}
+with_owners() { # file of paths
+    awk -F '\t' 'FILENAME == ARGV[1] { is_listed[$0] = 1; next } $2 in is_listed' "$1" "$work/file-owners"
+}
+
 # Whether each package is a security update, by the names in $work/security: null where unknown ($has_security).
 flagged() {
     awk -F '\t' -v OFS='\t' -v classified="$has_security" 'FILENAME == ARGV[1] { secure[$1] = 1; next }

@@ -55,27 +55,46 @@ erase_unwanted() {
 }
 
 # rpm moves an edited configuration file to *.rpmsave if the package does not mark it noreplace, or no longer has it, and
-# never moves it back. Write for each package when its present version was installed, and the direction of its change.
+# never moves it back. The dates of such a file do not tell when that happened, since a restore from a backup changes them.
+# So each transaction first records the edited files: package, version, new version, checksum and path. The record
+# expires like the saved packages.
+edited_record=$saved_packages/.edited
+packaged_checksums() { # package
+    rpm -q --qf '[%{FILEDIGESTS}  %{FILENAMES}\n]' "$1"
+}
 note_configuration() {
+    awk -F '\t' -v OFS='\t' '$2 != "" && $3 != "" { print $1, $2, $3 }' "$work/plan" >"$work/changing"
     while IFS="$tab" read -r name from to; do
-        if [ -z "$from" ] || [ -z "$to" ]; then continue; fi
-        since=$(rpm -q --qf '%{INSTALLTID}\n' "$name" | sort -n | tail -n 1)
-        # An update that is installed again has to displace the files that it has displaced before.
-        if is_older "$from" "$to"; then rpm -qc "$name" >>"$work/displaced"; fi
-        echo "$name $since"
-    done <"$work/plan" >"$work/since"
-    touch "$work/displaced"
+        rpm -qc "$name" | grep '^/' | tr '\n' '\0' | xargs -0 -r sha256sum >"$work/in-place" 2>/dev/null
+        [ -s "$work/in-place" ] || continue
+        packaged_checksums "$name" | awk -v step="$name $from $to" 'FILENAME == "-" { own[$0] = 1; next } !($0 in own) { print step, $0 }' - "$work/in-place"
+    done <"$work/changing" >"$work/edited-now"
+    [ -s "$work/edited-now" ] || return 0
+    content=$({ [ ! -e "$edited_record" ] || recorded_edits; } | sort -u - "$work/edited-now")
+    { mkdir -p "$saved_packages" && chmod 700 "$saved_packages" && replace_file "$edited_record" "$content"; } ||
+        note warning text "$edited_record cannot be written, so a downgrade does not put back files that rpm moves to *.rpmsave."
+}
+# Print the record. Of a planned package, only this step counts, and the step that has installed its present version.
+recorded_edits() {
+    awk 'FILENAME == ARGV[1] { from[$1] = $2; to[$1] = $3; next }
+        !($1 in from) || $3 "" == from[$1] || $2 "" == from[$1] && $3 "" == to[$1]' "$work/changing" "$edited_record"
+}
+# An update that is installed again has to displace the files that it has displaced before.
+note_displaced() {
+    while IFS="$tab" read -r name from to; do
+        if is_older "$from" "$to"; then rpm -qc "$name"; fi
+    done <"$work/changing" >"$work/displaced"
 }
 restore_configuration() {
-    while read -r name since; do
-        rpm -qc "$name" | while read -r file; do
-            [ "$(stat -c %Z "$file.rpmsave" 2>/dev/null || echo 0)" -ge "$since" ] || continue
-            ! grep -q -x -F -e "$file" "$work/displaced" || continue
-            # Only the package's own content may be overwritten. "rpm -V" does not compare that of every file.
-            rpm -q --qf '[%{FILEDIGESTS} %{FILENAMES}\n]' "$name" | grep -q -x -F -e "$(digest <"$file" || echo none) $file" || continue
-            mv "$file.rpmsave" "$file" && note warning text "rpm had moved your $file aside, which may have caused the failure. It is in use again."
-        done
-    done <"$work/since"
+    [ -e "$edited_record" ] || return 0
+    recorded_edits | awk 'FILENAME == ARGV[1] { is_planned[$1] = 1; next } $1 in is_planned' "$work/changing" - | while read -r name _ _ edited file; do
+        [ -f "$file.rpmsave" ] || continue
+        [ "$(digest <"$file.rpmsave")" = "$edited" ] || continue
+        ! grep -q -x -F -e "$file" "$work/displaced" || continue
+        # Only the package's own content may be overwritten. "rpm -V" does not compare that of every file.
+        packaged_checksums "$name" | grep -q -x -F -e "$(digest <"$file" || echo none)  $file" || continue
+        mv "$file.rpmsave" "$file" && note warning text "rpm had moved your $file aside, which may have caused the failure. It is in use again."
+    done
 }
 
 # rpm would also replace a *.rpmsave that is there, so each has a copy until the transaction has ended.
@@ -98,6 +117,7 @@ try_way_back() {
 }
 install_way_back() {
     note_configuration
+    note_displaced
     if [ -s "$work/unfinished" ]; then
         forget_torn
         : >"$work/unfinished"

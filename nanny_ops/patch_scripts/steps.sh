@@ -3,8 +3,9 @@
 #
 # A script sets "manager", "program" (which must be installed), "family" (supported systems) and "lock_words" (an extended
 # regular expression for messages about a held lock) before, and "lock_files" after. It writes $work/plan and $work/left,
-# provides installed, list_inventory, package_files, perform and after, and ends with carry_out. perform lists packages without an upgrade in
-# $work/unfetched: name, reason, and "failed" if the package was downloaded but could not be installed.
+# provides installed, list_inventory, package_files, changed_files, perform and after, and ends with carry_out. perform lists
+# packages without an upgrade in $work/unfetched: name, reason, and "failed" if the package was downloaded but could not be
+# installed.
 
 SYSTEMD_PAGER='cat'
 export SYSTEMD_PAGER
@@ -267,7 +268,9 @@ carry_out() { # arguments for perform
     ! $distribution_only || report_left_vendors
     report_node_risks "$work/plan"
     report_major_versions "$work/plan"
+    report_overwritten "$work/plan"
     before_install
+    $dry_run || copy_overwritten
     performed=0 stopped='' partly='' is_offline=false
     cp "$work/plan" "$work/done"
     if ! $dry_run && [ -s "$work/plan" ]; then

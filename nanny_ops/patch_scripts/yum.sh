@@ -32,6 +32,7 @@ lock_words='another app is currently holding the yum lock|existing lock .*anothe
 . "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
+. "${0%/*}/overwritten.sh"
 . "${0%/*}/steps.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/other_release.sh"

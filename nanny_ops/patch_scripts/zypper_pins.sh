@@ -40,8 +40,11 @@ obeyed_pins() {
 # Leap keeps the versions between, of which zypper would take the newest that is not locked.
 newer_versions() { # names
     # shellcheck disable=SC2046 # names hold no blanks
-    timeout 60 zypper --non-interactive --no-refresh search --details --match-exact --type package \
+    timeout 50 zypper --non-interactive --no-refresh search --details --match-exact --type package \
         $(printf '%s\n' "$@" | awk "$awk_plain_name"'{ print plain_name($1) }') 2>/dev/null </dev/null | read_search | tr '\t' ' '
+}
+refresh_indexes() {
+    timeout 45 zypper --non-interactive refresh
 }
 read_search() { # print name and version of each package that a repository has
     awk -F ' *[|] *' -v OFS='\t' '$3 == "package" && $6 !~ /System Packages|@System/ { print $2, $4, $5 }' | by_name

@@ -172,7 +172,7 @@ def overwritten(tx: Tx, patch: StoredOrder) -> list[str]:
     files = first_of([f"{caution.subject} (of {caution.package})" for caution in cautions], MAX_NAMED)
     return [
         f"the update overwrites local changes to {files}",
-        "a hold does not fix overwritten changes: move the changes to /etc, or use dpkg-divert",
+        "a hold does not fix overwritten changes: move the changes to /etc, or on Debian use dpkg-divert",
     ]
 
 

@@ -198,3 +198,23 @@ def test_software_that_no_repository_offers_has_lost_its_source_unless_it_came_f
         ("not_checked", "tool (in no repository)"),
     ]
     assert not [call for call in alpine.calls if "build-deps" in call]
+
+
+def test_apk_stops_if_it_cannot_list_updates(alpine):
+    answers = alpine.case / "answers"
+    answers.write_text(f"1 - apk version -l\n{answers.read_text()}")
+    done = alpine.patch(["dash"], "apk")
+    assert (done.exit_code, [call for call in alpine.calls if " upgrade" in call]) == (100, [])
+    assert b"apk cannot list updates" in done.stderr
+
+
+@pytest.mark.parametrize("description", ["", "v1.27.3"])
+def test_a_vendors_repository_with_the_path_of_alpine_is_not_the_distribution(alpine, tmp_path, description):
+    vendor = "https://vendor.example/packages/alpine/v3.20/main"
+    own = "https://dl-cdn.alpinelinux.org/alpine/v3.20/main"
+    (tmp_path / "policy").write_text((GOLDEN / "policy").read_text().replace(own, vendor, 1))
+    (tmp_path / "indexes").write_text(f"{(GOLDEN / 'update').read_text()}{description} [{vendor}]\n")
+    answers, folder = alpine.case / "answers", os.path.relpath(tmp_path, GOLDEN)
+    answers.write_text(f"0 {folder}/policy apk policy\n0 {folder}/indexes apk --indexes\n{answers.read_text()}")
+    rows = read(alpine.patch(["dash"], "apk", "--dry-run", "--inventory=none").stdout).installed.rows
+    assert {f"curl 8.8.0-r0 x86_64 - - - {vendor}", "libssl3 3.3.1-r0 - - - - Alpine"} < set(rows)

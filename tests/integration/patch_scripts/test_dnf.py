@@ -142,3 +142,17 @@ def test_failed_download_does_not_block_the_other_selected_packages(fedora):
     assert "not fetched: curl (Status code: 404" in done.stderr.decode()
     assert b"dnf ended with exit code" not in done.stderr
     assert "--skip-unavailable" in [call for call in fedora.calls if " upgrade " in call][-1]
+
+
+@pytest.mark.parametrize(("is_there", "code"), [(False, 0), (True, 100)])
+def test_an_unreadable_configuration_stops_dnf_but_a_missing_one_does_not(fedora, is_there, code):
+    if is_there:  # root can read a file of any mode, but nothing from the start of this one
+        (fedora.root / "etc/dnf/dnf.conf").symlink_to("/proc/self/mem")
+    done = fedora.patch(["dash"], "dnf", "--dry-run")
+    assert (done.exit_code, b"its exclusions are unknown" in done.stderr) == (code, is_there)
+
+
+def test_a_failed_verification_is_reported_and_stops_nothing(fedora):
+    answer_first(fedora, "1 - rpm -V")
+    done = fedora.patch(["dash"], "dnf", "--dry-run")
+    assert (done.exit_code, b"unknown whether the updates overwrite" in done.stdout) == (0, True)

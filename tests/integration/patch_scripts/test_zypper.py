@@ -13,10 +13,13 @@ from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for
 
 #: One package has an update. The first upgrade ends with the code in $HOME/code, after what is in $HOME/said.
+#: Another command ends with the code in $HOME/code-of-COMMAND.
 ZYPPER = r"""#!/bin/sh
 echo "$*" >>"$HOME/calls"
 cp "$ZYPP_CONF" "$(sed -n 's/^locksfile.path = //p' "$ZYPP_CONF")" "$HOME"
 old='edition="1.1-1" edition-old="1.0-1" arch="noarch"'
+case " $* " in *" list-patches "*) echo '<update name="fix" kind="patch" category="security">' ;; esac
+for word; do [ ! -e "$HOME/code-of-$word" ] || exit "$(cat "$HOME/code-of-$word")"; done
 case " $* " in
     *" list-updates "*) echo "<update name=\"shop-web\" kind=\"package\" $old>" ;;
     *" --dry-run "*) printf '<to-upgrade>\n<solvable type="package" name="shop-web" %s repository="main"/>\n' "$old" ;;
@@ -117,3 +120,26 @@ def test_drop_in_files_and_the_own_locks_of_the_system_stay_in_force(tmp_path: P
     assert [line for line in lines if "[" not in line] == ["first", "second", "third", "fourth", "locksfile.path"]
     assert lines[-2] == "[main]"
     assert "shop-db" in (tmp_path / "locks").read_text()
+
+
+@pytest.mark.parametrize("command", ["patches", "list-patches", "info"])
+def test_zypper_stops_if_it_cannot_list_patches(tmp_path: Path, command: str) -> None:
+    (tmp_path / f"code-of-{command}").write_text("4")
+    done = upgrade(tmp_path, 0)
+    assert (done.exit_code, (tmp_path / "ended").exists()) == (100, False)
+    assert b"zypper cannot list patches" in done.stderr
+
+
+def test_pending_patches_and_a_needed_reboot_do_not_stop_zypper(tmp_path: Path) -> None:
+    for command, code in {"patches": 100, "list-patches": 101, "info": 102}.items():
+        (tmp_path / f"code-of-{command}").write_text(str(code))
+    done = upgrade(tmp_path, 0)
+    assert (done.exit_code, [one["name"] for one in told(done)["packages"]]) == (0, ["shop-web"]), done.stderr
+
+
+def test_zypper_stops_if_its_locks_cannot_be_read(tmp_path: Path) -> None:
+    (tmp_path / "root/etc/zypp").mkdir(parents=True)
+    (tmp_path / "root/etc/zypp/locks").symlink_to("/proc/self/mem")  # root can read a file of any mode
+    done = upgrade(tmp_path, 0)
+    assert (done.exit_code, (tmp_path / "ended").exists()) == (100, False)
+    assert b"its locks are unknown" in done.stderr

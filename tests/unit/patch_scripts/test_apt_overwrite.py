@@ -4,7 +4,6 @@ import os
 
 import pytest
 
-from nanny_ops.patch_scripts.assembled import FOLDER
 from tests.unit.patch_scripts.dpkg_system import System, notes
 
 pytestmark = pytest.mark.process
@@ -21,7 +20,7 @@ def test_an_edited_configuration_file_is_not_reported_as_overwritten(system: Sys
     (system.root / "etc").mkdir()
     for path in paths:
         (system.root / path).write_text("edited\n")
-    text = f""". "{FOLDER}/apt_overwrite.sh"; cautions() {{ cut -f 1; }}
+    text = """cautions() { cut -f 1; }
     printf 'app\\t1\\t2\\n' >plan; report_overwritten plan"""
     assert system.run(text) == ["/etc/app.service"]
 
@@ -31,7 +30,7 @@ def test_no_file_is_reported_as_overwritten_if_the_configuration_files_are_unkno
     (system.info / "app.md5sums").write_text(f"{CHECKSUM}  app.conf\n")
     os.utime(system.info / "app.md5sums", (0, 0))
     (system.root / "app.conf").write_text("edited\n")
-    text = f""". "{FOLDER}/apt_overwrite.sh"; echo damaged >"$status"
+    text = """echo damaged >"$status"
     printf 'app\\t1\\t2\\n' >plan; report_overwritten plan 2>/dev/null"""
     (note,) = notes(system.run(text))
     assert "unknown whether the updates overwrite" in note["text"]
@@ -45,7 +44,7 @@ def test_each_overwritten_file_is_copied_although_only_ten_packages_are_named(sy
         os.utime(system.info / f"app{number}.md5sums", (0, 0))
         (system.root / f"usr/lib/my app{number}").write_text(f"edit {number}")
     (system.root / "plan").write_text("".join(f"app{number}\t1\t2\n" for number in range(12)))
-    text = f'. "{FOLDER}/apt_overwrite.sh"; report_overwritten plan; copy_overwritten'
+    text = "report_overwritten plan; copy_overwritten"
     assert len(notes(system.run(text))) == 10
     copies = system.root / "var/backups/nanny-overwritten"
     assert copies.stat().st_mode & 0o777 == 0o700
@@ -55,5 +54,5 @@ def test_each_overwritten_file_is_copied_although_only_ten_packages_are_named(sy
 
 
 def test_the_patch_stops_if_an_overwritten_file_cannot_be_copied(system: System) -> None:
-    text = f'. "{FOLDER}/apt_overwrite.sh"; echo /gone >overwritten; (copy_overwritten) >/dev/null 2>&1 || echo $?'
+    text = "printf 'app\\t/gone\\n' >overwritten; (copy_overwritten) >/dev/null 2>&1 || echo $?"
     assert system.run(text) == ["100"]

@@ -114,3 +114,31 @@ def test_the_world_of_apk_keeps_what_the_admin_has_added_after_a_killed_downgrad
         apk_() {{ printf '%s\\n' 'library><Q1a' other 'shop><Q1b' >"$world"; exit; }}
         (install_way_back); echo 'own><Q1c' >>"$world"; restore_world; cat "$world"*"""
     assert run(tmp_path, "apk", text) == ["other", "shop@edge", "own><Q1c"]
+
+
+@pytest.mark.parametrize(
+    ("cached", "refreshed", "pinned"),
+    [
+        ("2 3 4", "", "2 3"),
+        pytest.param("2 4", "", "2 3", id="the faulty version is withdrawn"),
+        pytest.param("1", "2 3", "2 3", id="a rollback has restored older indexes"),
+        pytest.param("", "", "3", id="the list fails"),
+    ],
+)
+def test_the_versions_between_are_pinned_or_reported_as_unknown(
+    tmp_path: Path, cached: str, refreshed: str, pinned: str
+) -> None:
+    text = f"""offered='{cached}'; refresh_indexes() {{ offered='{refreshed}'; }}; pin_warning() {{ echo "$1" >&3; }}
+        newer_versions() {{ for release in $offered; do echo "shop 1-$release"; done; }}
+        package_sources() {{ printf 'shop\\tshop\\t1-1\\n'; }}
+        set_version_pins add=shop=1-3 3>"$work/warnings" && read_pins"""
+    said = run(tmp_path, "dnf", with_rpm(tmp_path, "1-1", COMPARE) + text)
+    assert said == [f"shop 1-{release}" for release in pinned.split()]
+    assert ("The versions of shop cannot be listed" in (tmp_path / "warnings").read_text()) == (pinned == "3")
+
+
+@pytest.mark.parametrize(("sources", "said"), [("false", "100"), ("true", "passed")])
+def test_a_downgrade_stops_if_the_sources_of_the_packages_are_unknown(tmp_path: Path, sources: str, said: str) -> None:
+    text = f"""fail() {{ echo "$1"; exit; }}; package_sources() {{ {sources}; }}; name_saved() {{ :; }}
+        cd "$work"; touch used-sets before asked-plan; check_whole_sources; echo passed"""
+    assert call(awk_folder("mawk"), ("downgrade",), text, tmp_path) == [said]

@@ -30,6 +30,8 @@ from tests.integration.downgrades.managers.packages import Package
 SAVED = "var/cache/nanny-saved-packages"
 _FOLDER = "usr/share/repository/v3.21/main"
 _URL = "http://127.0.0.1:8000/v3.21/main"
+#: The description of an index of Alpine.
+_TAG = "v3.21.2-4-g1a2b3c4"
 _REPOSITORY = f"[lab]\nname=lab\nbaseurl={_URL}\ngpgcheck=1\nrepo_gpgcheck=0\ngpgkey=file://{KEY}\nenabled=1\n"
 _BUSYBOX = (
     "awk sed grep find stat du df xargs sort cut tr head od ls cp mv rm ln touch paste timeout date sha256sum "
@@ -161,7 +163,7 @@ class Guest:
     def version(self, revision: int | str, upstream: str = "1.0") -> str:
         return (packages.rpm_version if self.manager.is_rpm else packages.apk_version)(revision, upstream)
 
-    def offer(self, *offered: Package, keeps_old: bool = False) -> None:
+    def offer(self, *offered: Package, keeps_old: bool = False, description: str = _TAG) -> None:
         """Publish packages in the place of their earlier versions."""
         folder = self.root / _FOLDER / "x86_64"
         if not keeps_old:
@@ -174,7 +176,7 @@ class Guest:
                 file.write_bytes(packages.apk(one, self._key))
         if self.manager.is_rpm:
             self.sh(_BUILD, f"/{_FOLDER}/x86_64")
-        self._index()
+        self._index(description)
 
     def withdraw(self, *names: str) -> None:
         """Remove packages from the repository."""
@@ -225,12 +227,12 @@ class Guest:
         for path in {path for name in names for path in (self.root / _FOLDER).glob(f"x86_64/{name}-[0-9]*")}:
             path.unlink()
 
-    def _index(self) -> None:
+    def _index(self, description: str = _TAG) -> None:
         if self.manager.is_rpm:
             self.sh(f"createrepo_c -q --general-compress-type=gz /{_FOLDER}")
             return
         index = self.root / _FOLDER / "x86_64/APKINDEX.tar.gz"
-        self.sh(f"cd /{_FOLDER}/x86_64; apk index -q -o APKINDEX.tar.gz *.apk")
+        self.sh(f"cd /{_FOLDER}/x86_64; apk index -q -d '{description}' -o APKINDEX.tar.gz *.apk")
         index.write_bytes(packages.signed(index.read_bytes(), self._key))
         for cached in self.root.glob("var/cache/apk/APKINDEX.*"):  # apk does not ask twice within one second
             os.utime(cached, (time.time() - 60,) * 2)

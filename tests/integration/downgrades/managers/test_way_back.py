@@ -199,6 +199,13 @@ def test_a_file_whose_signature_is_no_longer_trusted_is_not_installed(guest: Gue
 if APK:
 
     @each(*APK)
+    def test_only_an_index_with_a_tag_of_alpine_is_the_distribution(guest: Guest) -> None:
+        patch = patched(guest, [Package("shop", 1)], [Package("shop", 2)])
+        assert patch.notes.saved["shop"].package.from_distribution, patch.stdout
+        guest.offer(Package("shop", 3), description="")
+        assert not guest.patch("--save-packages").notes.saved["shop"].package.from_distribution
+
+    @each(*APK)
     def test_the_libraries_that_an_update_has_exchanged_go_back_with_it(guest: Guest) -> None:
         guest.offer(Package("libold", 1), Package("libnew", 1))
         patch = patched(guest, [Package("shop", 1, needs={"libold": 1})], [Package("shop", 2, needs={"libnew": 1})])
@@ -206,3 +213,32 @@ if APK:
         down = guest.patch(*back(patch, "shop", "libold", "libnew"))
         assert (down.code, guest.revisions()) == (0, {"libold": "1", "shop": "1"}), down.stdout
         assert "libold" not in guest.sh("cat /etc/apk/world")
+
+
+@each(*RPM)
+def test_an_old_rpmsave_stays_aside_after_a_restore_from_a_backup(guest: Guest) -> None:
+    guest.install(Package("shop", 1, files={"/etc/old.plain": "first", "/etc/shop.plain": "first"}))
+    guest.patch("--save-packages")
+    guest.sh("echo discarded >/etc/old.plain.rpmsave; echo mine >/etc/shop.plain")
+    guest.offer(Package("shop", 2, files={"/etc/old.plain": "second", "/etc/shop.plain": "second"}))
+    patch = guest.patch("--save-packages")
+    guest.sh('for file in /etc/*.plain*; do cp -p "$file" /etc/restored; mv /etc/restored "$file"; done')
+    down = guest.patch(*back(patch, "shop"))
+    contents = guest.sh("cat /etc/old.plain* /etc/shop.plain*").split()
+    assert (down.code, contents) == (0, ["first", "discarded", "mine"]), down.stdout
+
+
+@each()
+def test_a_changed_file_is_named_and_copied_before_an_update_overwrites_it(guest: Guest) -> None:
+    files = dict.fromkeys(["/etc/shop.conf", "/usr/lib/shop.service", "/usr/lib/touched"], "first")
+    guest.install(Package("shop", 1, files=files), Package("other", 1, files={"/usr/lib/other": "first"}))
+    guest.sh("echo mine | tee /etc/shop.conf /usr/lib/shop.service /usr/lib/other; touch /usr/lib/touched")
+    guest.offer(Package("shop", 2, files=dict.fromkeys(files, "second")))
+    copies = guest.root / "var/backups/nanny-overwritten"
+    for words in (["--dry-run"], []):
+        assert not copies.exists()
+        done = guest.patch(*words)
+        named = [(one.code, one.package, one.subject) for one in done.notes.cautions]
+        assert (done.code, named) == (0, [("overwritten", "shop", "/usr/lib/shop.service")]), done.stdout
+    assert guest.sh("cd /var/backups/nanny-overwritten; grep -r . *") == "usr/lib/shop.service:mine"
+    assert guest.sh("cat /usr/lib/shop.service") == "second"
