@@ -764,7 +764,8 @@ class TargetVerdict:
         lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
         found, names_rollback = list[str | Advice](), False
         for reason in self.reasons:
-            if reason.code == "no_protection" and target.startswith("host"):  # nanny-ops can protect only guests
+            # nanny-ops can protect only guests, and a failure that is known has its own advice.
+            if {"no_protection": target.startswith("host"), "health_unknown": names_rollback}.get(reason.code):
                 continue
             actions = [one.filled({"PACKAGES": ",".join(reason.names)}) for one in reason.entry.actions]
             advises = reason.entry.advises

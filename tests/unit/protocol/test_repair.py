@@ -14,6 +14,7 @@ from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import PatchReport, ServiceChange, Watch
 from nanny_ops.protocol.remedies import Reason, Remedies
 from nanny_ops.protocol.result_record import ResultRecord
+from nanny_ops.protocol.verdict import TargetVerdict, VerdictReason
 
 AT = datetime(2027, 1, 9, 2, tzinfo=UTC)
 LOST = ServiceChange(kind="service", name="shop.service", how="failed", lost=True, text="shop.service has failed")
@@ -138,6 +139,13 @@ def test_an_alert_quotes_the_obstacle_and_says_how_to_allow_a_rollback() -> None
     verdict = judge(Facts(patch=alert))
     assert "the guest's current state cannot be kept: the pool is full" in verdict.as_text()
     assert any("free space" in str(one) for one in verdict.actions("lxc:101", "patch-1", "nanny-1"))
+
+
+def test_a_known_failure_beside_an_unknown_check_advises_the_rollback_once() -> None:
+    reasons = [VerdictReason(code="service_lost"), VerdictReason(code="health_unknown")]
+    verdict = TargetVerdict(level="degraded", reasons=reasons)
+    actions = verdict.actions("qemu:101", "patch-1", "nanny-1")
+    assert sum("snapshot rollback nanny-1" in str(one) for one in actions) == 1
 
 
 def test_a_recovery_command_is_whole_or_absent() -> None:
