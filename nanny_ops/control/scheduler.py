@@ -89,7 +89,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler.add_job(_guarded(lambda: _expire(ticker)), Every(EXPIRY_INTERVAL), next_run_time=first)
     scheduler.add_job(_guarded(lambda: _retain(ticker)), Every(RETENTION_INTERVAL), next_run_time=first)
     sweeps += (partial(_investigate_patches, ticker), partial(_schedule_scans, ticker, of_new=True))
-    sweeps += (partial(_advance_schedules, ticker),)
+    sweeps += (partial(_advance_schedules, ticker, ticker.clock()),)
     sweeps += (Refresher(ticker.database, ticker.settings, ticker.clock).tick,)
     sweeps += (ReleaseChecks(ticker.database, ticker.settings, ticker.clock).tick,)
     if not ticker.database.sqlite:  # another control plane may have changed them
@@ -136,8 +136,8 @@ async def follow_clock(scheduler: AsyncIOScheduler) -> float:
     return CLOCK_INTERVAL
 
 
-async def _advance_schedules(ticker: Ticker) -> None:
-    await schedule_tick.advance_schedules(ticker.database, ticker.clock)
+async def _advance_schedules(ticker: Ticker, started_at: datetime) -> None:
+    await schedule_tick.advance_schedules(ticker.database, ticker.clock, started_at)
     ticker.schedule_pulse.beat()
 
 

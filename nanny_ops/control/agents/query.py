@@ -29,8 +29,8 @@ class Recorded:
     ordered: set[str] = field(default_factory=set)
     #: The agents whose policy forbids an order, each with the time of that report.
     forbidden: dict[str, datetime] = field(default_factory=dict)
-    #: By team, the scopes with a guest that it has left out for its status.
-    not_running: dict[str, set[str]] = field(default_factory=dict)
+    #: By team, the scopes with a guest whose last reading may be outdated.
+    doubted: dict[str, set[str]] = field(default_factory=dict)
 
 
 _RECORDED: ContextVar[Recorded | None] = ContextVar("noted", default=None)
@@ -59,10 +59,10 @@ def record_forbidden(agent: Agent, reported_at: datetime) -> None:
         noted.forbidden[agent.id] = reported_at
 
 
-def record_not_running(team_id: str, scope: str) -> None:
-    """Record that a guest of a cluster or standalone host is left out, since it was not running at the last reading."""
+def record_doubt(team_id: str, scope: str) -> None:
+    """Record that a guest of a cluster or standalone host may have started or been rolled back since its reading."""
     if (noted := _RECORDED.get()) is not None:
-        noted.not_running.setdefault(team_id, set()).add(scope)
+        noted.doubted.setdefault(team_id, set()).add(scope)
 
 
 def ask(tx: Tx, agent_ids: Collection[str], about: About, now: datetime) -> None:

@@ -14,10 +14,12 @@ from datetime import datetime, timedelta
 
 import msgspec
 
+from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.failures import failure_history, outside_rollbacks
 from nanny_ops.control.failures.outside_rollbacks import OutsideRollback
+from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.fleet.installed import RECENT_PATCHES
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import UNDONE_PATCHES, PatchStatus
@@ -58,6 +60,14 @@ class RecentPatch:
 def may_be_undone(status: PatchStatus | None) -> bool:
     """Return whether a target has had a patch, so that only a check can tell whether it still has those versions."""
     return status is not None and bool(status.body.get(RECENT_PATCHES))
+
+
+def ask_for_rollbacks(tx: Tx, order: StoredOrder, now: datetime) -> None:
+    """Have Proxmox VE read before a patch is placed, since its guest may have been rolled back after the last poll."""
+    if order.vmid is None or (status := _status(tx, order)) is None or not _recent(status, now):
+        return
+    if not fresh_reading.read_since(tx, status.scope, order.vmid, now - fresh_reading.PAUSE):
+        query_service.record_doubt(order.team_id, status.scope)
 
 
 def presumably_undone_versions(tx: Tx, place: TargetId, now: datetime) -> list[Version]:

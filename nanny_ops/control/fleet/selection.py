@@ -168,7 +168,7 @@ def choose(
         left_out = _with_way_out(tx, candidate, skipped(candidate, *reason), absences, patching)
         found.skipped.append(_with_kept_by(tx, candidate, left_out))
         if reason[0] in FOR_STATUS:
-            query_service.record_not_running(team_id, candidate.place.scope)
+            query_service.record_doubt(team_id, candidate.place.scope)
     return found
 
 

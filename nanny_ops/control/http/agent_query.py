@@ -31,7 +31,7 @@ async def place(control: Services, step: Callable[[Tx], T]) -> T:
     """Run a step that places orders and return its result.
 
     If a reported policy forbids one, its agent is asked for the current policy and the step is run again.
-    Likewise Proxmox VE is read again before a guest is left out for its status.
+    Likewise Proxmox VE is read again before a guest is left out for its status, or gets a single patch task.
     Agents that lack a privilege are asked to check their privileges again, without waiting for them.
     """
 
@@ -76,7 +76,7 @@ async def _run(
 def _require_current(control: Services, tx: Tx, noted: query_service.Recorded) -> None:
     """Raise _Outdated if a step has refused something of which an agent may know better."""
     readers: list[str] = []
-    for team_id, scopes in noted.not_running.items():
+    for team_id, scopes in noted.doubted.items():
         askable = fresh_reading.askable(tx, team_id, sorted(scopes), control.clock())
         readers += [agent_id for agent_id in askable if control.streams.is_connected(agent_id)]
     if noted.forbidden or readers:

@@ -57,7 +57,7 @@ def check_all(tx: Tx, person: Person, now: datetime) -> FleetCheck:
                 reason = missing_agent.explain(tx, candidate.place.scope, candidate.node)
                 result.skipped.append(f"{found.name}: {reason}")
             elif candidate.guest is not None and candidate.guest.status != "running":
-                query_service.record_not_running(candidate.guest.team_id, candidate.guest.scope)
+                query_service.record_doubt(candidate.guest.team_id, candidate.guest.scope)
                 why_not = guest_status.not_running(candidate.guest.status, candidate.node)
                 result.skipped.append(f"{found.name}: {why_not}")
             elif found.open_check:

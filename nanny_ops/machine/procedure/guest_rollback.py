@@ -245,7 +245,8 @@ class GuestRollback:
 
     def _begin(self, guest: Guest, *, must_run: bool) -> None:
         status = power.current(self.pve.api, guest)
-        if changes := pending_settings.read(self.pve.api, guest):
+        file = self.directory.parent.parent / "pending-changes" / f"{guest.vmid}.{int(self.now())}.json"
+        if changes := pending_settings.preserve(self.pve.api, guest, file):
             self.journal.note(pending_changes=changes)
         if must_run:
             self._note_start(guest, OWN_STOP)

@@ -313,6 +313,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     before_step: dict[str, Any] | None = None
     versions_after_step: dict[str, str] | None = None
     still_downgraded: list[RecentUpdate] = field(default_factory=list)
+    #: Whether that step has compared the data files with those from before the search reinstalled its updates.
+    is_data_compared: bool = False
     #: The packages of recent updates that dpkg has not finished after that step.
     unfinished_after_step: list[str] = field(default_factory=list)
     #: The pins that the target has at the end; None if no pin file was read.

@@ -44,6 +44,11 @@ def with_option_names(message: str, details: Mapping[str, Any], words: Sequence[
     return re.sub(r"(--[a-z-]+) \(\1\)", r"\1", message)  # some messages name both the option and its field
 
 
+def with_plain_options(text: str) -> str:
+    """Return a text of a plan with ``--NAME`` in place of each ``the field NAME``."""
+    return FIELD.sub(lambda found: f"--{found['word']}" if found["word"] else found[0], text)
+
+
 def _option(field: str, words: Sequence[str], known: Mapping[str, str]) -> str:
     """Return the option for a field, preferring one that was typed; empty where the command has none."""
     fitting = [known[candidate] for candidate in candidates(field) if candidate in known]

@@ -24,6 +24,7 @@ from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Breakdown, Failure, RemedyState
 from nanny_ops.machine.procedure.kept_state import patch_job
+from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.machine.trust.downgrade import STEP_MARK
@@ -192,14 +193,12 @@ def _keep_state(context: JobContext) -> str:
         except StepFailed as copy_error:
             why = f"Nothing was downgraded. {error.problem.reason} {copy_error.problem.reason}"
             raise StepFailed(Outcome.UNPROTECTED, why) from copy_error
-    if context.journal.facts.outside_state is not None:  # no snapshot has the files on bind mounts and shares
+    if guard.has_state(context):  # no sign of a migration is complete, so that data needs a copy too
         try:
             _copy_data(context, folders)
         except StepFailed as error:
             why = f"The kept state lacks the data on bind mounts and shares. {error.problem.reason}"
-            if not signs.has_both_lists(context):  # then neither a sign nor a copy would protect that data
-                raise StepFailed(Outcome.UNPROTECTED, f"Nothing was downgraded. {why}") from error
-            context.notes.append(why)
+            raise StepFailed(Outcome.UNPROTECTED, f"Nothing was downgraded. {why}") from error
     return kept
 
 

@@ -26,6 +26,8 @@ class _Stored:
     #: The updates that the search has reinstalled and not downgraded again, and the data files before its last step.
     reinstalled: list[str] = field(default_factory=list)
     listing: Listing = field(default_factory=dict)
+    #: Whether the data files were listed at every step since the first of those updates was reinstalled.
+    is_complete: bool = False
 
 
 def note_before(context: JobContext, order: Downgrade) -> None:
@@ -35,7 +37,8 @@ def note_before(context: JobContext, order: Downgrade) -> None:
     earlier = _read(context, order)
     names = sorted({*earlier.reinstalled, *order.restore}.difference(order.packages))
     listing = data_files.read(context) if names else {}
-    stored = _Stored(order.search_id, names, earlier.listing if listing is None else listing)
+    is_complete = listing is not None and (context.journal.facts.is_data_compared or not earlier.reinstalled)
+    stored = _Stored(order.search_id, names, earlier.listing if listing is None else listing, is_complete)
     try:
         record_file.write(_path(context), msgspec.json.encode(stored))
     except OSError as error:
@@ -46,8 +49,9 @@ def note_before(context: JobContext, order: Downgrade) -> None:
 def review(context: JobContext, order: Downgrade) -> dict[str, str]:
     """Mark the reinstalled updates that have converted data since the last step; return the signs. Raises OSError."""
     stored = _read(context, order)
-    if not (_is_watched(context, order) and stored.listing) or (now := data_files.read(context)) is None:
+    if not _is_watched(context, order) or (now := data_files.read(context) if stored.listing else {}) is None:
         return {}
+    context.journal.note(is_data_compared=stored.is_complete)
     recorded = [entry.update for entry in Record.of(context).read() if not entry.downgraded]
     updates, found = downgrade.named(recorded, stored.reinstalled), dict[str, str]()
     for path, before in stored.listing.items():

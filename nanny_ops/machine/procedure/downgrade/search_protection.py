@@ -18,6 +18,8 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.kept_state import patch_job
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import backup, snapshot
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.text import clock
 
@@ -50,10 +52,17 @@ def protect(context: JobContext) -> str:
 
 
 def _keep_state(context: JobContext) -> str:
-    """Keep the state if that is quick. The guest may be broken meanwhile, so nothing here stops the downgrade."""
+    """Keep the state. Raises StepFailed if that fails and a migration could have gone unnoticed.
+
+    The guest may be broken meanwhile, so a step that has compared the data files waits for no backup.
+    """
+    is_compared = context.journal.facts.is_data_compared
     try:
-        kept = patch_job.keep_before_downgrade(context, may_back_up=False)
+        kept = patch_job.keep_before_downgrade(context, may_back_up=not is_compared)
     except StepFailed as error:
+        if not is_compared:
+            why = f"The guest's data files could not be compared. {error.problem.reason} Nothing was changed."
+            raise StepFailed(Outcome.UNPROTECTED, why, says_unchanged=True, end=StepEnd.FAILED_UNCHANGED) from error
         context.notes.append(error.problem.reason)
         return error.problem.reason
     return f"The state before the downgrade is kept as {kept.name}."

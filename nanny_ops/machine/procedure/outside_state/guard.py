@@ -28,9 +28,28 @@ def note_before(context: JobContext) -> None:
     record = _record_of(context)
     if record is None or context.pve is None:
         return
+    mounts, stamps = _find(context, context.pve)
+    if stamps or mounts:
+        context.records.add(replace(record, stamps=stamps, sources=sources.note(context.target, mounts)))
+    if stamps:
+        context.journal.note(outside_state=OutsideState(files=_named(list(stamps))))
+
+
+def has_state(context: JobContext) -> bool:
+    """Return whether the guest has state that no snapshot or backup includes. Raises StepFailed.
+
+    A job without a snapshot of its own has noted nothing, and searches now.
+    """
+    if context.pve is None or _record_of(context) is not None:
+        return context.journal.facts.outside_state is not None
+    return bool(_find(context, context.pve)[1])
+
+
+def _find(context: JobContext, pve: PveGuest) -> tuple[list[BindMount], dict[str, str]]:
+    """Return the bind mounts, and the stamps of the state on those and on shares. Raises StepFailed."""
     try:
-        guest = context.pve.find()
-        conf = context.pve.api.get(f"{guest.path}/config", current=1)
+        guest = pve.find()
+        conf = pve.api.get(f"{guest.path}/config", current=1)
     except ProxmoxError as error:
         raise StepFailed(to_step_failed(error).problem.outcome, error.message, end=StepEnd.NODE_NOT_READY) from error
     mounts = mounts_of(conf)
@@ -41,10 +60,7 @@ def note_before(context: JobContext) -> None:
         stamps = dict.fromkeys(paths, files.UNREADABLE) | files.stamps_in_guest(context.target, paths)
         if not is_complete:
             stamps |= dict.fromkeys(writable, files.UNREADABLE)
-    if stamps or mounts:
-        context.records.add(replace(record, stamps=stamps, sources=sources.note(context.target, mounts)))
-    if stamps:
-        context.journal.note(outside_state=OutsideState(files=_named(list(stamps))))
+    return list(mounts), stamps
 
 
 def review(context: JobContext) -> None:

@@ -15,11 +15,11 @@ from nanny_ops.machine.procedure.health import baseline, sample
 from nanny_ops.machine.procedure.health import result as health_result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.outside_state import files
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.workflow import PUT_BACK_MARK
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.outside_state import OutsideState
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.repair import Repair
@@ -362,19 +362,25 @@ def test_a_downgrade_says_if_any_list_of_the_data_files_is_missing(
     assert Repair(remedies=guest.report.remedies).doubts_data is (unread_at is not None)
 
 
-@pytest.mark.parametrize(("is_listed", "installations"), [(True, ["3", "1"]), (False, ["3"])])
-def test_data_outside_the_kept_state_is_not_downgraded_over_without_a_list_or_a_copy(
-    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, is_listed: bool, installations: list[str]
+@pytest.mark.parametrize("terms", [NIGHT, PROTECTED], ids=["without a snapshot", "with a snapshot"])
+@pytest.mark.parametrize("obstacle", ["", "no list", "too large"])
+def test_data_outside_the_kept_state_is_not_downgraded_over_without_a_copy(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, obstacle: str, terms: dict[str, Any]
 ) -> None:
-    def too_large(*_arguments: object) -> str:
-        raise StepFailed(Outcome.UNPROTECTED, "Too large.")
+    def copy(*_arguments: object) -> str:
+        if obstacle == "too large":
+            raise StepFailed(Outcome.UNPROTECTED, "Too large.")
+        return "/copy"
 
     listing = {"/srv/app": Folder(files={"/srv/app/db": DataFile(inode=1, size=100)})}
-    monkeypatch.setattr(data_files, "read", lambda _context: listing if is_listed else None)
-    monkeypatch.setattr(data_copy, "make", too_large)
-    guest.facts["outside_state"] = OutsideState(files=["/srv/app/db"])
-    guest.patch("3", **PROTECTED)
-    assert guest.installations == installations
+    monkeypatch.setattr(data_files, "read", lambda _context: None if obstacle == "no list" else listing)
+    monkeypatch.setattr(data_copy, "make", copy)
+    monkeypatch.setattr(files, "find", lambda *_arguments: (["/srv/app/db"], True))
+    result = guest.patch("3", **terms)
+    assert (guest.installations, guest.report.remedies.data_copy) == (
+        (["3"], "") if obstacle else (["3", "1"], "/copy")
+    )
+    assert ("lacks the data on bind mounts" in result.reason) is bool(obstacle)
 
 
 @pytest.mark.parametrize(("has_baseline", "is_kept"), [(True, True), (False, False)])

@@ -213,3 +213,20 @@ def test_an_update_that_has_migrated_data_since_its_reinstallation_is_not_downgr
     show(schema)
     step(patched, "app")
     assert patched.version == version
+
+
+@pytest.mark.parametrize("can_keep_state", [True, False])
+@pytest.mark.parametrize("unread_at", ["", "app", "tls", "downgrade"])
+def test_an_unattended_step_downgrades_only_with_a_kept_state_or_compared_data(
+    patched: AptGuest, monkeypatch: pytest.MonkeyPatch, unread_at: str, can_keep_state: bool
+) -> None:
+    step(patched, "app tls")
+    patched.play.api = can_keep_state
+    listing = {"/var/lib/app": Folder(files={"/var/lib/app/db": DataFile(inode=1, size=100)})}
+    for name, packages, restore in [("app", "", "app"), ("tls", "", "tls"), ("downgrade", "app", "")]:
+        found = None if name == unread_at else listing
+        monkeypatch.setattr(data_files, "read", lambda _context, found=found: found)
+        result = step(patched, packages, restore, is_unattended=True)
+    assert (result.outcome, patched.version) == (
+        ("ok", "1") if can_keep_state or not unread_at else ("unprotected", "2")
+    )

@@ -154,7 +154,6 @@ class Failure:
 
     #: The last failure; for a state that is no longer observed, its last success.
     seen: Observation
-    usual: Tally
     recent: Tally
 
     @property
@@ -189,7 +188,7 @@ def compare(habits: Mapping[Key, Tally], recent: Iterable[Observation]) -> list[
         before, now = habits.get(key, Tally()), tallies.get(key, Tally())
         seen = now.last_failure or before.last_success
         if seen is not None and _was_usual(rule, before) and _has_failed(rule, before, now):
-            losses.append(Failure(seen, before, now))
+            losses.append(Failure(seen, now))
     return losses
 
 
