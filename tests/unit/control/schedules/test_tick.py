@@ -74,6 +74,6 @@ async def test_after_a_start_no_run_opens_before_the_own_guest_is_read_or_a_poll
     assert night.states() == []
     night.now += timedelta(seconds=5) if is_read else fresh_reading.POLLED_WITHIN
     if is_read:
-        night.report(name, updated_at=night.now)
+        monkeypatch.setattr(fresh_reading, "read_since", lambda _tx, _scope, _vmid, since: since == started_at)
     await schedule_tick.advance_schedules(night.database, lambda: night.now, started_at)
     assert night.states() == ["open"]
