@@ -206,7 +206,8 @@ def _of_history(
     story: Story | None
     if own.damage is not None and way is not None and not own.damage.has_outlasted_rollback:
         story = _of_damage(own, own.damage, way, place.key, named)
-        if not (way.is_taken or own.damage.is_only_doubt):
+        # A failed rollback can leave the guest stopped, locked and partly restored, so that no downgrade can run.
+        if not (way.is_taken or own.damage.is_only_doubt or own.damage.known_verdict.reason(Outcome.ROLLBACK_FAILED)):
             offer = downgrade_details.for_damage(tx, place, named, own)
             story = _with_offer(story, offer)
     elif (loss := own.damage or own.loss) is not None:

@@ -327,8 +327,11 @@ def tried(tx: Tx, patch: StoredOrder) -> Sequence[PackageChange]:
     """Return the changes of a patch, or those that have broken its clone; also those that dpkg could not unpack."""
     (report,) = _reports(tx, patch, ())
     changes = on_clone(report) if patch.outcome == Outcome.REHEARSAL_FAILED else changes_of(tx, patch.id)
-    names = {change.name for change in changes}
-    return [*changes, *(one for one in refused(report) if one.name not in names)]
+    names, unlisted = {change.name for change in changes}, refused(report)
+    if patch.outcome == Outcome.ROLLBACK_FAILED:  # its list lacks the updates that were downgraded in vain
+        undone = [one for update in report.downgraded for one in update.updated]
+        unlisted += [PackageChange(name=one.name, version=one.version, old_version=one.old_version) for one in undone]
+    return [*changes, *(one for one in unlisted if one.name not in names)]
 
 
 def refused(report: PatchReport) -> list[PackageChange]:

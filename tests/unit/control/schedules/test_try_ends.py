@@ -12,6 +12,7 @@ from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientResult, Connection
+from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, Suspect, Watch
@@ -137,3 +138,40 @@ def test_a_loss_that_stays_is_listed_until_it_ends(database: Database, now: date
         fleet.is_back = True
         fleet.order("shop")
     assert database.read_now(listed).condition.state == "works"
+
+
+def test_a_rollback_that_fails_after_useless_downgrades_holds_the_suspect_and_offers_no_downgrade(
+    database: Database, now: datetime
+) -> None:
+    class StaysLocked(Fleet):
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            if found.outcome != "rolled_back":
+                return found
+            updates = [
+                RecentUpdate(
+                    source=name,
+                    packages=[ReplacedPackage(name=name, old_version="1", version="2", from_distribution=True)],
+                    patch_id="patch-1",
+                    installed_at=self.now.isoformat(),
+                )
+                for name in ALL
+            ]
+            report = replace(
+                found.report,
+                end=StepEnd.ROLLBACK_FAILED,
+                rolled_back=False,
+                left_in="stopped",
+                suspects=[Suspect(name="shop", version="2", why="unit")],
+                downgraded=updates[3:],
+                recent_updates=updates[:3],
+            )
+            return replace(found, outcome="rollback_failed", package_list=[], report=report)
+
+    fleet = StaysLocked(database, now)
+    fleet.shop.broken_by = {("shop", 2)}
+    night(fleet)
+    told = database.read_now(partial(target_details.at, team_id=TEAM, place=TargetId("c", "lxc:100")))
+    assert told.condition.state == "needs_repair"
+    assert "shop 2" in str(told.story.as_record().values("held"))
+    assert told.offer.actions == []
