@@ -109,7 +109,8 @@ def _of_stream(source: Source, base: str, label: str, name: str) -> _Access:
     destroy = join(["zfs", "destroy", "-r", copy])
     if "/subvol-" in source.dataset:
         return _Access(quote(str(source.mount_point / name)), [receive], [destroy], _FOLDER)
-    return _Access(quote(f"/dev/zvol/{copy}"), [receive, "udevadm settle"], [destroy])
+    # A scan of the block devices keeps a volume busy for a moment. Unlike lvremove, zfs does not try again by itself.
+    return _Access(quote(f"/dev/zvol/{copy}"), [receive, "udevadm settle"], [f"{destroy} || (sleep 3 && {destroy})"])
 
 
 def _of_file(storage: Mapping[str, Any], name: str, label: str, key: str) -> _Access | None:

@@ -27,7 +27,10 @@ sh -c 'while [ -e mounted ]; do sleep 0.05; done; sleep 0.3; rm busy $0' $3 >&- 
 echo $! >$3""",
     "guestunmount": "rm mounted",
     "udevadm": "",
-    "zfs": "case $1 in receive) : >copies/${4##*/} ;; destroy) [ ! -e busy ] && rm copies/${3##*/} ;; esac",
+    "zfs": """case $1 in
+  receive) : >copies/${4##*/} ;;
+  destroy) [ ! -e busy ] && ! rm scanned 2>&- && rm copies/${3##*/} ;;
+esac""",
     "pvesh": "echo 102",
     "qmrestore": ": >copies/102",
     "qm": "[ $1 = set ] || { [ ! -e busy ] && rm copies/$2; }",
@@ -86,6 +89,14 @@ def test_a_new_node_opens_the_disks_in_a_stated_format_and_keeps_no_copy(
     node = node_with(tmp_path, method)
     assert node.run(node.state.open_command)
     assert disk in (tmp_path / "arguments").read_text()
+    assert node.run(node.state.close_command)
+    assert node.leftovers() == []
+
+
+def test_a_zfs_volume_that_a_scan_keeps_busy_for_a_moment_is_removed(tmp_path: Path) -> None:
+    node = node_with(tmp_path, "stream")
+    assert node.run(node.state.open_command)
+    (tmp_path / "scanned").touch()
     assert node.run(node.state.close_command)
     assert node.leftovers() == []
 
