@@ -18,7 +18,9 @@ def test_schedule_page_escapes_text_and_keeps_input_after_an_error(fleet: TestCl
     for text in (console.get(page).text, console.get("/console/schedules").text):
         assert "a&lt;img" in text
         assert "a<img" not in text
-    assert "To start it anyway, tick" in submit(console, page, f"{page}/run").text
+    refusal = submit(console, page, f"{page}/run").text.partition("To start it anyway, ")[2].partition("</p>")[0]
+    assert "Force during a blackout" in refusal
+    assert "--force" not in refusal
     refused = submit(console, page, f"{page}/pause", until="2020-01-01T00:00").text
     assert "has passed" in refused
     assert 'value="2020-01-01T00:00"' in refused
