@@ -765,7 +765,8 @@ class TargetVerdict:
         found, names_rollback = list[str | Advice](), False
         for reason in self.reasons:
             # nanny-ops can protect only guests, and a failure that is known has its own advice.
-            if {"no_protection": target.startswith("host"), "health_unknown": names_rollback}.get(reason.code):
+            is_unprotected_host = reason.code == "no_protection" and target.startswith("host")
+            if is_unprotected_host or (reason.code == "health_unknown" and names_rollback):
                 continue
             actions = [one.filled({"PACKAGES": ",".join(reason.names)}) for one in reason.entry.actions]
             advises = reason.entry.advises

@@ -76,7 +76,8 @@ class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
         place = TargetId(agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
         keep = pinning.held(tx, agent.team_id, place)
         holds = hold_pins.wanted_at(tx, agent, target.guest, place, now)
-        missing = [name for name in holds if not pinning.at(tx, place).holds.get(name)]
+        pinned = pinning.at(tx, place).holds
+        missing = [name for name in holds if not pinned.get(name)]
         return Draft(
             target=target.name, vmid=target.vmid, spec=asdict(UnpinSpec(keep=keep, holds=holds, missing=missing))
         )
