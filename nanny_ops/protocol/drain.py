@@ -104,7 +104,7 @@ class DrainPeer:
     memory: Amount
     memory_used: Amount
     storages: dict[Name, Amount] = field(default_factory=dict)
-    #: Bridges of the drained node that this one lacks.
+    #: Bridges of the drained node that its guests use and this one lacks.
     missing_bridges: Names = field(default_factory=list)
     #: Whether its CPU is of another model and lacks features of the drained node's; read only if a guest uses them.
     lesser_cpu: bool = False

@@ -13,6 +13,7 @@ from nanny_ops.machine.drain.journal import MOVING, Journal
 from nanny_ops.machine.drain.reboot_check import fencing_risk
 from nanny_ops.machine.proxmox.guest import replications
 from nanny_ops.machine.proxmox.row import Row, Rows, describe_unexpected
+from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, FailingReplication, HaRules, machine_version
 from nanny_ops.protocol.logic.drain_changes import IGNORED
 from nanny_ops.protocol.logic.package_list import plain
@@ -24,11 +25,12 @@ def read(
     cluster: ClusterAccess, also: Collection[int], journal: Journal | None = None, *, rebooting: bool = True
 ) -> ClusterReading:
     """Read the cluster; ``also`` are guests to report wherever they are. Raises MachineError."""
-    rows, bridges = _resources(cluster), _bridges(cluster, cluster.node)
+    rows = _resources(cluster)
     others = [row for row in rows if row["type"] == "node" and row["node"] in {*cluster.online} - {cluster.node}]
     here = {row["vmid"] for row in rows if row["type"] in ("lxc", "qemu") and row["node"] == cluster.node}
     guests = _with_details(cluster, rows, _guests(cluster, rows, here.union(also), journal))
     guests = [guest for guest in guests if guest.running or guest.onboot or guest.vmid in also]
+    bridges = {name for guest in guests for name in guest.bridges}
     peers = [_peer(cluster, row, rows, bridges) for row in sorted(others, key=lambda row: row["node"])]
     peers = [_with_software(cluster, peer, guests) for peer in peers]
     votes = read_votes(cluster)
@@ -187,7 +189,7 @@ def _peer(cluster: ClusterAccess, node: Row, rows: list[Row], bridges: set[str])
             for row in storages
             if row.get("status") == "available"
         },
-        missing_bridges=sorted(bridges - _bridges(cluster, name)),
+        missing_bridges=sorted(_missing_bridges(cluster, name, bridges)),
     )
 
 
@@ -203,5 +205,15 @@ def _with_cpus(cluster: ClusterAccess, peers: list[DrainPeer]) -> list[DrainPeer
     ]
 
 
-def _bridges(cluster: ClusterAccess, node: str) -> set[str]:
-    return {row["iface"] for row in cluster.api.get(f"nodes/{node}/network", type="any_bridge")}
+def _missing_bridges(cluster: ClusterAccess, peer: str, needed: set[str]) -> set[str]:
+    """Return those of some bridges that this node has and a peer lacks.
+
+    A token sees only the bridges on which it has SDN.Audit or SDN.Use. Root's lists are complete, but slow to read.
+    """
+    unseen = needed - _bridges(cluster.api, peer)
+    lacking = unseen and unseen - _bridges(cluster.root(), peer)
+    return lacking and lacking & _bridges(cluster.root(), cluster.node)
+
+
+def _bridges(api: Api, node: str) -> set[str]:
+    return {row["iface"] for row in api.get(f"nodes/{node}/network", type="any_bridge")}

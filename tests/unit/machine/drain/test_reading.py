@@ -55,3 +55,18 @@ def test_two_nodes_say_whether_ha_is_in_use(node: Node) -> None:
     assert read(node, []).has_ha is False
     node.state.ha["ct:102"] = HaResource("ct:102")
     assert read(node, []).has_ha is True
+
+
+@pytest.mark.parametrize("is_hidden", [True, False])
+def test_a_missing_bridge_is_found_although_the_token_may_not_see_bridges(
+    node: Node, monkeypatch: pytest.MonkeyPatch, is_hidden: bool
+) -> None:
+    def without_bridges_on_pve3(get: Any) -> Any:
+        return lambda path, **parameters: [] if path == "nodes/pve3/network" else get(path, **parameters)
+
+    if is_hidden:
+        node.lab.access.grants.append(Grant("/sdn", "nanny@pve", "NoAccess"))
+    assert bool(node.api.get("nodes/pve2/network", type="any_bridge")) is not is_hidden
+    for api in (node.api, node.admin):
+        monkeypatch.setattr(api, "get", without_bridges_on_pve3(api.get))
+    assert {peer.name: peer.missing_bridges for peer in read(node, []).peers} == {"pve2": [], "pve3": ["vmbr0"]}
