@@ -19,7 +19,8 @@ from nanny_ops.control.windows.guest_windows import Allowance, GuestWindows
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.operation import Outcome, Status
 
-HOW_TO_OVERRIDE = "To go ahead now, give a reason with the field emergency."
+#: One wording for all clients: forms, commands and the API all call the option "emergency".
+HOW_TO_OVERRIDE = "To go ahead now, give a reason with the emergency option."
 
 
 def allowances(fleet: Availability, machine: Candidate, step: str) -> list[Allowance]:

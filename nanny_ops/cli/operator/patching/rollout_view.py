@@ -15,7 +15,6 @@ from nanny_ops.cli.operator.patching.rollout_totals import (
     split_skipped,
     warn_of_repairs,
 )
-from nanny_ops.cli.operator.support.option_name import with_plain_options
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import (
     Column,
@@ -301,7 +300,7 @@ def _show_skipped(skipped: list[Skipped]) -> None:
     listed, line = split_skipped(skipped)
     _section(
         for_people("left out").capitalize(),
-        [{**asdict(one), "where": _target_label(one), "reason": with_plain_options(one.reason)} for one in listed],
+        [{**asdict(one), "where": _target_label(one)} for one in listed],
         SKIPPED,
     )
     if line:

@@ -19,9 +19,8 @@ OPTION_ALIASES: Mapping[str, tuple[str, ...]] = {
     "vars": ("--var", "--vars-file"),
     "vmid": ("--guest",),
 }
-#: A field name within a message, unless it is quoted or part of a path or another word. A single word is one only
-#: after "the field".
-FIELD = re.compile(r"(?<![\w'/.-])(?:the field (?P<word>[a-z]+)\b|[a-z]+(?:_[a-z]+)+(?![\w'/.-]*['/\w]))")
+#: A field name within a message, unless it is quoted or part of a path or another word.
+FIELD = re.compile(r"(?<![\w'/.-])[a-z]+(?:_[a-z]+)+(?![\w'/.-]*['/\w])")
 #: Suffixes of fields that options omit.
 ENDS = ("_seconds", "_hours", "_days", "_id", "s")
 
@@ -40,13 +39,8 @@ def with_option_names(message: str, details: Mapping[str, Any], words: Sequence[
         last, given = field.rpartition(".")[2], _values(words, option)
         value = f" '{given[int(last)]}'" if last.isdecimal() and int(last) < len(given) else ""
         message = f"{option}{value}: {message[len(field) + 2 :]}"
-    message = FIELD.sub(lambda found: _option(found["word"] or found[0], words, known) or found[0], message)
+    message = FIELD.sub(lambda found: _option(found[0], words, known) or found[0], message)
     return re.sub(r"(--[a-z-]+) \(\1\)", r"\1", message)  # some messages name both the option and its field
-
-
-def with_plain_options(text: str) -> str:
-    """Return a text of a plan with ``--NAME`` in place of each ``the field NAME``."""
-    return FIELD.sub(lambda found: f"--{found['word']}" if found["word"] else found[0], text)
 
 
 def _option(field: str, words: Sequence[str], known: Mapping[str, str]) -> str:

@@ -136,8 +136,8 @@ def test_a_queued_task_does_not_begin_after_the_permission_has_ended(
 @pytest.mark.safeguard
 def test_a_named_patch_is_refused_outside_the_window_but_a_scan_is_not(sim: SimulatedFleet, fleet: TestClient) -> None:
     give_window(sim, 120)
-    assert "give a reason with the field emergency" in refusal("patch shop --yes")
-    assert "give a reason with --emergency" in " ".join(said("patch shop mail --preview").split())
+    assert "give a reason with the emergency option" in refusal("patch shop --yes")
+    assert "give a reason with the emergency option" in " ".join(said("patch shop mail --preview").split())
     assert "window own" in refusal("reboot shop --yes")
     said("patch shop --dry-run")
     assert sim.begun() == []

@@ -1,10 +1,12 @@
 """Errors of the API name what the person has typed."""
 
+import re
+
 import pytest
 import typer.main
 
 from nanny_ops.cli.operator import main as operator
-from nanny_ops.cli.operator.support.option_name import with_option_names
+from nanny_ops.cli.operator.support.option_name import _find_command, names, with_option_names
 from nanny_ops.control.gate.interruption import HOW_TO_OVERRIDE
 
 
@@ -43,8 +45,8 @@ def test_messages_without_a_known_field_are_unchanged() -> None:
     "line", ["patch web1", "reboot web1", "patch downgrade web1", "snapshot rollback 101", "release-upgrade run web1"]
 )
 def test_the_override_of_a_window_names_the_option(line: str) -> None:
-    told = with_option_names(HOW_TO_OVERRIDE, {}, line.split(), typer.main.get_command(operator.app))
-    assert told == "To go ahead now, give a reason with --emergency."
+    (option,) = re.findall(r"the (\w+) option", HOW_TO_OVERRIDE)
+    assert f"--{option}" in names(_find_command(typer.main.get_command(operator.app), line.split()))
 
 
 def test_a_field_within_a_message_becomes_its_option() -> None:
