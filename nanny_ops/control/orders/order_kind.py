@@ -142,6 +142,9 @@ class OrderKind(Generic[Request, Result, Response]):
         del tx, now
         return order
 
+    def record_doubts(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Record what Proxmox VE must be asked again before a person's order is placed; see ``agents.query``."""
+
     def to_record(self, order: StoredOrder) -> object:
         """Return an order as its agent gets it."""
         return OrderRecord(

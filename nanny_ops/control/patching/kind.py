@@ -25,6 +25,7 @@ from nanny_ops.control.failure_details.interface import (
     with_reinstalled,
 )
 from nanny_ops.control.failures.interface import (
+    ask_for_rollbacks,
     baseline_for_check,
     can_check_baseline,
     condition_of_order,
@@ -152,6 +153,11 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         _require_allowed(tx, agent, target, spec, None if is_upgrade else script, now)
         stored |= {"warnings": [safeguards.LACKING]} if is_bare and spec.mode == "apply" else {}
         return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
+
+    def record_doubts(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
+        """Ask whether the guest was rolled back, so that the undone versions are not installed again."""
+        if order.spec.mode == "apply":
+            ask_for_rollbacks(tx, order, now)
 
     def to_record(self, order: StoredOrder) -> PatchRecord:
         """Return a patch as its agent gets it."""

@@ -77,7 +77,7 @@ def _has_only_prepared(run: Run, target: Target, order: StoredOrder, ended: Endi
     """
     if target.step != "patch" or ended.end in {StepEnd.CANCELLED, StepEnd.OUT_OF_TIME, StepEnd.NOT_FETCHED}:
         return False
-    if order.request_as(PatchSpec).is_recheck and (watch := verification.report_of(run, order.id).watch):
+    if order.request_as(PatchSpec).is_recheck and (watch := patch_store.read_report(run.tx, order.id).watch):
         if watch.result in {"broken", "degraded"}:
             transition.end_tries_by_recheck(run, target, order.id)
         else:
@@ -101,7 +101,7 @@ def _go_on(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
         _after_patch(run, target, order)
     elif target.step == "reboot":
         transition.go_to(run, target, target, "probe")
-    elif verification.report_of(run, target.orders.patch).end == StepEnd.INTERRUPTED:
+    elif patch_store.read_report(run.tx, target.orders.patch).end == StepEnd.INTERRUPTED:
         _patch_again(run, target, order)
     else:
         transition.end(run, target, "succeeded", ended.outcome, "")
@@ -112,7 +112,7 @@ def _patch_again(run: Run, target: Target, check: StoredOrder) -> None:
 
     The next patch compares it with its state of now, and would so excuse whatever the interrupted one has broken.
     """
-    watch = verification.report_of(run, check.id).watch
+    watch = patch_store.read_report(run.tx, check.id).watch
     if watch is not None and watch.result != "healthy":
         transition.fail(run, target, Outcome.UNHEALTHY, watch.reason)
         return

@@ -10,6 +10,7 @@ from nanny_ops.control.observation.interface import regression_check_for
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import (
     after_failure,
     backup_check,
@@ -109,7 +110,7 @@ def _follows_interruption(run: Run, target: Target) -> bool:
     if last is None:
         return False
     order, _ = last
-    return order.request_as(PatchSpec).repair or verification.report_of(run, order.id).end == StepEnd.INTERRUPTED
+    return order.request_as(PatchSpec).repair or patch_store.read_report(run.tx, order.id).end == StepEnd.INTERRUPTED
 
 
 def _is_bound(run: Run) -> bool:

@@ -118,7 +118,7 @@ def _in_recheck(run: Run) -> list[Target]:
 def _judge(run: Run, target: Target) -> None:
     """End the recheck of a target, or begin its repair."""
     check = target.orders.recheck
-    watch = verification.report_of(run, check).watch
+    watch = patch_store.read_report(run.tx, check).watch
     if watch is not None and watch.result == "broken" and run.repairs:
         broken = replace(target, orders=replace(target.orders.found_broken(check), probe=check, recheck=""))
         if choice.is_possible(run, broken):
@@ -179,7 +179,7 @@ def _repeat(run: Run, target: Target) -> bool:
     if last is None or run.progress.state not in ACTIVE:
         return False
     order, follows = last
-    has_compared = verification.report_of(run, order.id).watch is not None
+    has_compared = patch_store.read_report(run.tx, order.id).watch is not None
     if has_compared and patch_verdict.end_of(run.tx, order) is not StepEnd.OUT_OF_SIGHT:
         return False
     if order.spec.attempt + 1 >= ATTEMPTS:

@@ -17,6 +17,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import verdict as patch_verdict
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.reboots import kernel
 from nanny_ops.control.rollouts import (
     follow_up,
@@ -293,7 +294,7 @@ def _rehearsal_reason(run: Run, target: Target, machine: Candidate) -> str:
 
 def _backup_reason(run: Run, target: Target) -> str:
     """Return why the reboot of a guest might cut off a backup to a storage that it serves; empty if it would not."""
-    report = verification.report_of(run, target.orders.patch)
+    report = patch_store.read_report(run.tx, target.orders.patch)
     if report.served_storages and verification.ended_at(run, target.orders.patch) < run.now - NO_BACKUP_FOR:
         return "The reboot was delayed, and a backup to a storage that the guest serves may have started since."
     return report.incoming_backup

@@ -11,6 +11,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import downgrade as patch_downgrade
 from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import retry, verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -62,7 +63,7 @@ def cause_of_rollback(run: Run, target: Target) -> str:
         return ""
     if found.kind == "reboot":
         return f"The target did not come back from its reboot: {found.reason}"
-    report = verification.report_of(run, found.id)
+    report = patch_store.read_report(run.tx, found.id)
     when = "after the reboot" if target.orders.reboot else "after the patch"
     when = "in the second health check" if found.request_as(PatchSpec).is_recheck else when
     return f"Not healthy {when}: {_complaint(run, target, report) or found.reason}".strip()
@@ -95,7 +96,7 @@ def _of_rollback(run: Run, target: Target, order: StoredOrder, own: Ending) -> E
 
 def _of_undo(run: Run, target: Target, task: StoredOrder, own: Ending) -> Ending:
     """Judge the task that was to repair a guest; the guest is still broken unless the task has seen it work."""
-    report, undo = verification.report_of(run, task.id), task.request_as(PatchSpec).undo
+    report, undo = patch_store.read_report(run.tx, task.id), task.request_as(PatchSpec).undo
     if step_end.follows(own.end) in {Next.REPEAT, Next.FOLLOW, Next.AWAIT_LOCK, Next.RETRY, Next.CHECK}:
         return own
     cause = cause_of_rollback(run, target)
@@ -112,7 +113,7 @@ def _of_undo(run: Run, target: Target, task: StoredOrder, own: Ending) -> Ending
 
 def _of_check(run: Run, target: Target, order: StoredOrder, own: Ending) -> Ending:
     """Judge a health check by what it saw. It is also a dry run, but a mirror that is down does not matter here."""
-    report = verification.report_of(run, order.id)
+    report = patch_store.read_report(run.tx, order.id)
     has_looked = report.watch is not None or bool(report.probes)
     if own.end is StepEnd.OUT_OF_SIGHT or (step_end.was_prevented(own.end) and not has_looked):
         return own
@@ -134,9 +135,9 @@ def _after_rollback(run: Run, target: Target, order: StoredOrder, report: PatchR
     if lacks_comparison or not (has_looked or _needs_no_probe(order)):
         found = health.Health("unknown", order.reason)
     else:
-        excused = health.excused_by(verification.report_of(run, target.orders.patch))
+        excused = health.excused_by(patch_store.read_report(run.tx, target.orders.patch))
         found = health.compare(report.probes, excused, report.service_changes, report.watch)
-    broken = verification.report_of(run, target.orders.failed_check)
+    broken = patch_store.read_report(run.tx, target.orders.failed_check)
     if run.request.policy.undo_losses and health.loss_stays(broken.losses(), report.service_changes):
         has_helped = health.blames_updates(broken, report)
         sentence = health.after_lasting_failure(verification.snapshot_of(run, target), has_helped=has_helped)
@@ -175,7 +176,7 @@ def _is_early(run: Run, check: StoredOrder, start_id: str) -> bool:
 
 def _complaint(run: Run, target: Target, check: PatchReport) -> str:
     """Return the firm evidence of a check: broken services, or the first probe that fails since the patch."""
-    excused = health.excused_by(verification.report_of(run, target.orders.patch))
+    excused = health.excused_by(patch_store.read_report(run.tx, target.orders.patch))
     if check.watch is not None:
         if check.watch.result == "broken":
             return check.watch.reason

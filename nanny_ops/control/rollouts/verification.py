@@ -20,7 +20,6 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -51,7 +50,8 @@ def baseline_patch(run: Run, target: Target) -> str:
     own = target.search.try_of(target.orders.patch) if target.search else None
     if own is not None and not own.updates and not later:  # an earlier try has installed all, as before a repair
         later = [*patches, target.orders.patch]
-    return next((key for key in reversed(later) if report_of(run, key).watch is not None), target.orders.patch)
+    checked = (key for key in reversed(later) if patch_store.read_report(run.tx, key).watch is not None)
+    return next(checked, target.orders.patch)
 
 
 def draft_recheck(run: Run, target: Target, machine: Candidate) -> StoredOrder:
@@ -76,7 +76,7 @@ def unit_probes(run: Run, target: Target) -> list[Probe]:
     policy = run.request.policy
     if not policy.restart_services or not (target.orders.reboot or target.orders.rollback or was_unseen(run, target)):
         return []
-    names = report_of(run, target.orders.patch).boot_services
+    names = patch_store.read_report(run.tx, target.orders.patch).boot_services
     probes = [Probe(kind="unit", unit=name) for name in names if UNIT.fullmatch(name)]
     return probes[: MAX_PROBES - len(policy.probes)]
 
@@ -84,13 +84,15 @@ def unit_probes(run: Run, target: Target) -> list[Probe]:
 def was_unseen(run: Run, target: Target) -> bool:
     """Return whether the guest left its node's sight during its patch, so that the job could not finish with it."""
     unfinished = {StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED}
-    return report_of(run, target.orders.patch).end in unfinished
+    return patch_store.read_report(run.tx, target.orders.patch).end in unfinished
 
 
 def is_down(run: Run, orders: TargetOrders) -> bool:
     """Return whether a guest was found broken because it has not come up after its patch."""
     found = orders.failed_check
-    return bool(found) and (found == orders.reboot or report_of(run, found).end == StepEnd.DID_NOT_START)
+    if not found:
+        return False
+    return found == orders.reboot or patch_store.read_report(run.tx, found).end == StepEnd.DID_NOT_START
 
 
 def is_late(run: Run, target: Target) -> bool:
@@ -101,15 +103,10 @@ def is_late(run: Run, target: Target) -> bool:
 
 def snapshot_of(run: Run, target: Target) -> str:
     """Return the name of the snapshot from before a target's patch; empty if it has none."""
-    return report_of(run, target.orders.patch).snapshot_name() or ""
+    return patch_store.read_report(run.tx, target.orders.patch).snapshot_name() or ""
 
 
 def ended_at(run: Run, order_id: str) -> datetime:
     """Return when an order has ended; ``EPOCH`` if it has not, or there is no such order."""
     order = order_store.find(run.tx, order_id) if order_id else None
     return (order.finished_at or EPOCH) if order else EPOCH
-
-
-def report_of(run: Run, order_id: str) -> PatchReport:
-    """Return the report of a patch or a check; an empty one if it has none."""
-    return patch_store.read_report(run.tx, order_id)

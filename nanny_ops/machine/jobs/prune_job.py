@@ -6,6 +6,7 @@ Removal is idempotent, so if a process is killed, the next one simply continues.
 import contextlib
 import logging
 import os
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -103,6 +104,8 @@ class PruneRun:
                     )
                 self._remove(pve, guest, snapshot, max(MIN_TASK_TIMEOUT, left))
         self._remove_images()
+        with contextlib.suppress(OSError):  # the next patch tries again
+            expiry.remove_old_pending_changes(self.directory.parent, time.time())
         return self._summary()
 
     def _remove_images(self) -> None:

@@ -245,7 +245,7 @@ class GuestRollback:
 
     def _begin(self, guest: Guest, *, must_run: bool) -> None:
         status = power.current(self.pve.api, guest)
-        file = self.directory.parent.parent / "pending-changes" / f"{guest.vmid}.{int(self.now())}.json"
+        file = self.directory.parent.parent / pending_settings.FOLDER / f"{guest.vmid}.{int(self.now())}.json"
         if changes := pending_settings.preserve(self.pve.api, guest, file):
             self.journal.note(pending_changes=changes)
         if must_run:

@@ -198,6 +198,7 @@ def _remove_old_kept_states(context: JobContext, pve: PveGuest) -> None:
     if context.plan.keep_snapshot_hours >= ANY_AGE:
         return
     jobs_dir, now = context.directory.parent, context.now().timestamp()
+    expiry.remove_old_pending_changes(jobs_dir, now)
     for record in expiry.remove_old_streams(jobs_dir, now):
         if record.vmid == pve.vmid:
             _note_removed(context, record.name)

@@ -12,6 +12,9 @@ from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.pve.pending_changes import MAX_CHANGES, MAX_TEXT, in_words
 
+#: The folder of saved values, beside the folder of the jobs. Its files expire like kept states.
+FOLDER = "pending-changes"
+
 
 def read(api: Api, guest: Guest) -> list[str] | None:
     """Return the changes; None if they cannot be read, which must not hold up a reboot or a rollback."""

@@ -22,6 +22,7 @@ from nanny_ops.machine import remains
 from nanny_ops.machine.kernel_trial import uninstall
 from nanny_ops.machine.kernel_trial.node import Node
 from nanny_ops.machine.procedure.downgrade.record_file import SHARED_FOLDER, STATE_DIRS
+from nanny_ops.machine.proxmox import pending
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL
 
@@ -89,6 +90,10 @@ class Removal:
         """Return the name of the node or host."""
         return self.found.node if self.found else os.uname().nodename
 
+    @property
+    def _state_dirs(self) -> list[Path]:
+        return list(dict.fromkeys([*map(Path, STATE_DIRS), self.settings.state_dir]))
+
     def plan(self) -> list[Step]:
         """Return the steps that are still needed; the package goes last, since it has this command."""
         settings, steps = self.settings, []
@@ -101,8 +106,9 @@ class Removal:
         if self.found and (removals := list(self._plan_in_cluster(self.found))):
             require_quorum(self.found)
             steps += removals
-        if APT_CACHE.exists():
-            steps.append(_delete(APT_CACHE))
+        # Saved values of pending changes may be secrets, and a purge covers only the package's own folders.
+        folders = [APT_CACHE, *(folder / pending.FOLDER for folder in self._state_dirs)]
+        steps += [_delete(folder) for folder in folders if folder.exists()]
         steps.append(Step("List what remains on this machine and in its guests", self.find_remains))
         if installation.installed_version():
             text = f"Purge the package {installation.PACKAGE}, with its settings, policy, saved tokens and state"
@@ -112,9 +118,8 @@ class Removal:
     def find_remains(self) -> None:
         """Note the snapshots, backups, pins and files that remain."""
         pmxcfs = self.settings.pmxcfs_root if self.found else None
-        state_dirs = [*map(Path, STATE_DIRS), self.settings.state_dir]
         planned = [str(APT_CACHE), str(self.settings.pmxcfs_root / SHARED_FOLDER)]
-        self.notes[:0] = [remains.describe(self.name, pmxcfs, state_dirs, planned), uninstall.describe_pin(NODE)]
+        self.notes[:0] = [remains.describe(self.name, pmxcfs, self._state_dirs, planned), uninstall.describe_pin(NODE)]
 
     def report(self) -> None:
         """Print the notes."""

@@ -13,7 +13,6 @@ from pydantic import BeforeValidator, Discriminator, model_validator
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.chat import threads
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failures.interface import ask_for_rollbacks
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.caller import AsAgent, AsPerson
 from nanny_ops.control.http.page import Listed, Page, Paging
@@ -70,14 +69,15 @@ async def place_order(
     control: State, person: Person, kind: AnyKind, request: Any, key: str
 ) -> tuple[StoredOrder, bool]:
     """Place an order; return it, and whether it is new. Raises as :func:`service.place` does."""
-    request = order_kind.find(kind).apply_settings(request, control.settings)
+    handler = order_kind.find(kind)
+    request = handler.apply_settings(request, control.settings)
 
     def place(tx: Tx) -> tuple[StoredOrder, bool]:
         order, new = order_service.place(tx, person, kind, request, key, control.clock())
         if new and kind == "investigation":
             threads.create_for_investigation(tx, order)
-        if new and kind == "patch" and order.spec.mode == "apply":
-            ask_for_rollbacks(tx, order, control.clock())
+        if new:
+            handler.record_doubts(tx, order, control.clock())
         return order, new
 
     return await agent_query.place(control, place)

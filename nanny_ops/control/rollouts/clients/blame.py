@@ -10,7 +10,6 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.patch_records.store import patch_store
-from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import client_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -36,14 +35,14 @@ def left_failing(run: Run) -> set[tuple[str, str]]:
     """Return the guests that fail since the change of a server, so that nobody puts that down to their own patches."""
     found = set()
     for place, order_id in client_store.last_comparisons(run.tx, run.order.id).items():
-        result = verification.report_of(run, order_id).as_client
+        result = patch_store.read_report(run.tx, order_id).as_client
         if result is not None and result.result in {"unwell", "broken"}:
             found.add(place)
     return found
 
 
 def _result(run: Run, check: StoredOrder) -> ClientResult:
-    result = verification.report_of(run, check.id).as_client
+    result = patch_store.read_report(run.tx, check.id).as_client
     return replace(
         result or ClientResult(reason=f"The task {check.id} did not check the client."), name=check.spec.name
     )
@@ -52,27 +51,27 @@ def _result(run: Run, check: StoredOrder) -> ClientResult:
 def _answers_for_clients(run: Run, target: Target, order: StoredOrder) -> bool:
     """Return whether a broken client is the server's loss; after a rollback only if a client was its cause."""
     if target.orders.rollback:
-        return any(one.kind == CLIENT for one in verification.report_of(run, target.orders.failed_check).losses())
-    report = verification.report_of(run, order.id)
+        return any(one.kind == CLIENT for one in patch_store.read_report(run.tx, target.orders.failed_check).losses())
+    report = patch_store.read_report(run.tx, order.id)
     is_broken_anyway = report.watch is not None and report.watch.result == "broken"
     return not (report.rolled_back or is_broken_anyway)
 
 
 def _add_failures(run: Run, target: Target, order: StoredOrder, broken: Sequence[ClientResult]) -> None:
-    report = verification.report_of(run, order.id)
+    report = patch_store.read_report(run.tx, order.id)
     texts = {one.name: f"its client {one.name} fails even after a restart: {one.reason[:500]}" for one in broken}
     losses = [ServiceChange(kind=CLIENT, name=name, how="failed", lost=True, text=text) for name, text in texts.items()]
     undoes = run.request.policy.undo_losses
     watch = replace(report.watch or Watch(), result="broken" if undoes else "degraded", reason=losses[0].text)
     end = StepEnd.BROKE_CLIENTS.value if undoes and target.step == "patch" else report.end
     _amend(run, order.id, service_changes=[*losses, *(report.service_changes or ())][:MAX_STEPS], watch=watch, end=end)
-    if owners := verification.report_of(run, target.orders.patch).port_owners:
+    if owners := patch_store.read_report(run.tx, target.orders.patch).port_owners:
         _amend(run, order.id, suspects=owners)
 
 
 def _clear_desertion(run: Run, order: StoredOrder) -> None:
     """Take back that a server's clients have stayed away; its own check has ended before their restart."""
-    report = verification.report_of(run, order.id)
+    report = patch_store.read_report(run.tx, order.id)
     changes = report.service_changes or []
     rest = [change for change in changes if change.how != "deserted"]
     if rest == changes or (watch := report.watch) is None:
@@ -91,7 +90,7 @@ def _with_earlier(run: Run, target: Target, results: list[ClientResult]) -> list
     known: dict[str, ClientResult] = {}
     for change in client_store.changes(run.tx, run.order.id):
         if change.place == target.place:
-            known |= {one.name: one for one in verification.report_of(run, change.id).clients}
+            known |= {one.name: one for one in patch_store.read_report(run.tx, change.id).clients}
     for result in results:
         earlier = known.get(result.name, result)
         latest = earlier if result.result == "healthy" and earlier.result in {"restarted", "unwell"} else result

@@ -20,6 +20,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.patch_records.spec import ClientRound, PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import transition, verification
 from nanny_ops.control.rollouts.clients import blame
@@ -95,7 +96,7 @@ def _has_interrupted(run: Run, target: Target, order: StoredOrder) -> bool:
     is_aborted = run.progress.state == "aborting" and run.progress.is_stopped_by_person
     if order.status in OPEN or order.kind != "patch" or is_aborted:
         return False
-    report = verification.report_of(run, order.id)
+    report = patch_store.read_report(run.tx, order.id)
     end = patch_verdict.end_of(run.tx, order)
     if report.watch is None or step_end.follows(end) is step_end.Next.CHECK:
         return False
@@ -118,8 +119,8 @@ def _serves_in_part(run: Run, target: Target, order: StoredOrder, report: PatchR
 
 
 def _gets_remedy(run: Run, target: Target, order: StoredOrder) -> bool:
-    if target.step == "patch" and verification.report_of(run, order.id).remedies is not None:  # its job has tried all
-        return False
+    if target.step == "patch" and patch_store.read_report(run.tx, order.id).remedies is not None:
+        return False  # its job has tried all
     is_undo = order.request_as(PatchSpec).undo is not None
     return choice.is_possible(run, replace(target, orders=replace(target.orders, undo=order.id)) if is_undo else target)
 

@@ -3,6 +3,7 @@
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -16,10 +17,10 @@ DOWNGRADES = frozenset({Remedy.DOWNGRADE_SUSPECTS, Remedy.DOWNGRADE_OTHERS})
 
 def of(run: Run, target: Target, *, can_downgrade: bool = True) -> Remedy:
     """Return the next remedy for a guest that is broken now."""
-    undo = verification.report_of(run, target.orders.undo)
+    undo = patch_store.read_report(run.tx, target.orders.undo)
     if undo.remedies is not None and undo.remedies.last == Remedy.ALERT:  # only its node knows some of the obstacles
         return Remedy.ALERT
-    patch, policy = verification.report_of(run, target.orders.patch), run.request.policy
+    patch, policy = patch_store.read_report(run.tx, target.orders.patch), run.request.policy
     is_recent = verification.ended_at(run, target.orders.patch) > run.now - verification.SAME_NIGHT
     # Only the node knows which of them can be downgraded, and which are suspected.
     updates = len(failure_history.changes_of(run.tx, target.orders.patch)) if can_downgrade else 0
@@ -75,7 +76,7 @@ def _tried(run: Run, target: Target) -> frozenset[Remedy]:
         return frozenset({Remedy.ROLL_BACK})
     if not target.orders.failed_check or (task := order_store.find(run.tx, target.orders.undo)) is None:
         return frozenset()
-    undo, report = task.request_as(PatchSpec).undo, verification.report_of(run, task.id)
+    undo, report = task.request_as(PatchSpec).undo, patch_store.read_report(run.tx, task.id)
     if undo is None or report.remedies is None or report.end != StepEnd.DOWNGRADED:
         return DOWNGRADES
     if undo.for_clients and not undo.suspects:

@@ -6,6 +6,7 @@ from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.spec import PatchSpec, SnapshotLimits
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.repair import choice
@@ -81,7 +82,7 @@ def _terms(policy: PatchTerms) -> PatchTerms:
 
 def _what_to_undo(run: Run, target: Target) -> Undo:
     orders = target.orders
-    evidence = verification.report_of(run, orders.undo or orders.failed_check)
+    evidence = patch_store.read_report(run.tx, orders.undo or orders.failed_check)
     if {loss.kind for loss in evidence.losses()} != {CLIENT}:
         return Undo(patch_id=orders.patch, reboots=bool(orders.reboot) and not verification.is_late(run, target))
     suspects = [] if orders.undo else [one.name for one in evidence.suspects[:1]]  # no bisection can follow

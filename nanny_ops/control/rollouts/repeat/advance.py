@@ -9,6 +9,7 @@ from nanny_ops.control.failures import failure_history
 from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import repair_result, target_end, verification, version_limit
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.repeat import others, progress, snapshots
@@ -84,8 +85,8 @@ def after_end(run: Run, target: Target) -> None:
 def _record_lasting_failure(run: Run, target: Target, breakage: Breakage | None) -> Breakage | None:
     """Record the part of a round's breakage that has outlasted its rollback, and return that part."""
     orders = target.orders
-    broken = verification.report_of(run, orders.failed_check or orders.patch)
-    restored = verification.report_of(run, orders.rollback_check or orders.patch)
+    broken = patch_store.read_report(run.tx, orders.failed_check or orders.patch)
+    restored = patch_store.read_report(run.tx, orders.rollback_check or orders.patch)
     if not health.blames_updates(broken, restored):
         failure_history.acquit(run.tx, target.place, orders.patch, breakage.what if breakage else "")
         return breakage
@@ -117,7 +118,7 @@ def _result(run: Run, target: Target, verdict: TargetVerdict) -> TryResult:
     if target.state != "failed":
         if _end_of_patch(run, target) is not StepEnd.INCOMPLETE:
             return "inconclusive"
-        is_repaired = verification.report_of(run, target.orders.patch).end == StepEnd.INSTALLATION_REPAIRED
+        is_repaired = patch_store.read_report(run.tx, target.orders.patch).end == StepEnd.INSTALLATION_REPAIRED
         return "repaired" if is_repaired and verdict.level not in DOWN else "passed"
     end = _ending(run, target).end
     if end is StepEnd.LOSS_STAYS:
@@ -143,7 +144,7 @@ def _ending(run: Run, target: Target) -> target_end.Ending:
 
 def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> Try:
     is_kept = result in {"passed", "repaired"}
-    refused = {one.name for one in verification.report_of(run, patch.id).failed_packages() if is_kept}
+    refused = {one.name for one in patch_store.read_report(run.tx, patch.id).failed_packages() if is_kept}
     changes = failure_history.tried(run.tx, patch) if patch.spec.mode == "apply" else []
     if is_kept and (target.orders.undo or target.orders.bisection):
         changes = repair_result.changes(run.tx, target.orders)
@@ -176,7 +177,7 @@ def _decisive(record: SearchRecord, rounds: tuple[TargetOrders, ...]) -> Try:
 
 def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
     record, own = progress.record_of(target), progress.history(run, target)
-    reports = {one.order_id: verification.report_of(run, one.order_id) for one in record.tries}
+    reports = {one.order_id: patch_store.read_report(run.tx, one.order_id) for one in record.tries}
     refused = {(one.name, one.version) for report in reports.values() for one in report.failed_packages()}
     patches = order_store.get_many(run.tx, [one.order_id for one in record.tries]).values()
     tried = {(one.name, one.version) for patch in patches for one in failure_history.tried(run.tx, patch)}

@@ -5,7 +5,8 @@ from datetime import timedelta
 from nanny_ops.control.failures import condition, failure_history
 from nanny_ops.control.forecasts import estimate
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.rollouts import after_failure, verification, window
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.rollouts import after_failure, window
 from nanny_ops.control.rollouts.repeat import catch_up, progress, rest
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -61,7 +62,7 @@ def _has_work(run: Run, target: Target) -> bool:
         return bool(rest.of(run, target).now) or any(one.is_incomplete for one in record.tries)
     own = progress.history(run, target)
     if last.result == "passed":  # an interrupted patch has tried nothing to the end
-        is_interrupted = verification.report_of(run, patch.id).end == StepEnd.INTERRUPTED
+        is_interrupted = patch_store.read_report(run.tx, patch.id).end == StepEnd.INTERRUPTED
         return is_interrupted and not condition.needs_repair_check(own)
     versions = [(one.name, one.version) for one in failure_history.tried(run.tx, patch)]
     held = after_failure.suspects_of(run).on(target.place, versions)

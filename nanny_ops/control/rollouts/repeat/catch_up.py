@@ -8,6 +8,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import retry, verification, window
 from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
@@ -28,7 +29,7 @@ def is_wanted(run: Run, target: Target, own: FailureHistory) -> bool:
     tries = progress.record_of(target).tries
     if not tries or not tries[-1].is_incomplete or condition.needs_repair_check(own):
         return False
-    report = verification.report_of(run, tries[-1].order_id)
+    report = patch_store.read_report(run.tx, tries[-1].order_id)
     if tries[-1].updates and not incomplete.lacks_updates(report):
         return False  # a try without work would pass, and hide what has failed
     return sum(one.is_incomplete for one in tries) <= _repetitions(run, target, report)
@@ -57,7 +58,7 @@ def recheck_before(run: Run, target: Target, machine: Candidate) -> StoredOrder 
     if check is not None and check.started_at is not None and check.request_as(PatchSpec).is_recheck:
         return None
     patched = replace(target, orders=replace(rounds[0], rounds=rounds))
-    if verification.report_of(run, rounds[0].patch).found == "stopped":  # it has not run since
+    if patch_store.read_report(run.tx, rounds[0].patch).found == "stopped":  # it has not run since
         return None
     if not verification.can_compare(run, patched, machine):
         return None

@@ -7,7 +7,8 @@ from nanny_ops.control.holds import withholding
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.spec import PatchSpec, SnapshotLimits
-from nanny_ops.control.rollouts import after_failure, verification, version_limit
+from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.rollouts import after_failure, version_limit
 from nanny_ops.control.rollouts.repeat import progress, rest
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -66,6 +67,6 @@ def _without_finished_updaters(run: Run, target: Target, spec: PatchSpec) -> Pat
     if spec.updaters is None:
         return spec
     kept = progress.record_of(target).kept
-    results = [result for one in kept for result in verification.report_of(run, one.order_id).updater_results]
+    results = [result for one in kept for result in patch_store.read_report(run.tx, one.order_id).updater_results]
     done = [one.name for one in results if one.why in {"", "unproven"}]
     return replace(spec, updaters=spec.updaters.leaving(done, "current"))

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.failures.interface import SuspectRanking
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import after_failure, verification
 from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
@@ -61,5 +62,5 @@ def _reversible(run: Run, orders: TargetOrders) -> set[str]:
     """Return the updates that the node could have downgraded; none for a guest that did not boot, as it may again."""
     if verification.is_down(run, orders):
         return set()
-    remedies = verification.report_of(run, orders.undo or orders.patch).remedies
+    remedies = patch_store.read_report(run.tx, orders.undo or orders.patch).remedies
     return set(remedies.reversible) if remedies else set()

@@ -8,6 +8,7 @@ from datetime import datetime
 
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts import verification, window
 from nanny_ops.control.rollouts.repeat import progress
@@ -57,7 +58,7 @@ def way_back(run: Run, target: Target) -> Snapshot | None:
 
 def _may_have_changed(run: Run, order_id: str) -> bool:
     """Judge a patch that is no try. If it was cut off, the snapshot of its repetition has half an installation."""
-    end = step_end.named(verification.report_of(run, order_id).end)
+    end = step_end.named(patch_store.read_report(run.tx, order_id).end)
     return end is None or not step_end.changed_nothing(end)
 
 

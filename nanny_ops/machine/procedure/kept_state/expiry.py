@@ -6,7 +6,7 @@ from pathlib import Path
 
 from nanny_ops.errors import SnapshotHeld
 from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
-from nanny_ops.machine.proxmox import zfs, zfs_stream
+from nanny_ops.machine.proxmox import pending, zfs, zfs_stream
 from nanny_ops.protocol.kept_state import LIFETIME
 
 
@@ -57,3 +57,11 @@ def remove_old_streams(jobs_dir: Path, now: float) -> list[Record]:
     for record in old:
         remove_stream(records, record)
     return old
+
+
+def remove_old_pending_changes(jobs_dir: Path, now: float) -> None:
+    """Delete the expired values of pending changes that rollbacks have saved, for all guests. Raises OSError."""
+    for file in (jobs_dir.parent / pending.FOLDER).glob("*.json"):
+        with suppress(FileNotFoundError):  # another job has removed the file
+            if now - file.stat().st_mtime > LIFETIME.total_seconds():
+                file.unlink()

@@ -1,5 +1,7 @@
 """How the state of a guest is kept on each kind of storage, and when a rollback is refused for lack of a way."""
 
+import os
+import time
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,7 +16,7 @@ from nanny_ops.machine.procedure.kept_state import expiry, method, patch_job, sh
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.proxmox import zfs_stream
+from nanny_ops.machine.proxmox import pending, zfs_stream
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
 from nanny_ops.protocol.kept_state import LIFETIME
 from nanny_ops.protocol.prune import Doomed
@@ -144,6 +146,22 @@ def test_a_later_patch_removes_a_kept_state_only_after_its_time(node: Node, age:
     protection.release(replace(context, plan=strict), needless=False)
     assert (state.name in node.pve.state.guests[101].snapshots) is stays
     assert state.name not in context.journal.facts.strays
+
+
+@pytest.mark.parametrize("job", ["patch", "prune"])
+def test_saved_pending_changes_of_any_guest_expire_like_a_kept_state(node: Node, job: str) -> None:
+    patched(node, rootfs=THIN)
+    context = node.patch(101, 2)
+    now = context.now().timestamp() if job == "patch" else time.time()
+    (folder := node.jobs.parent / pending.FOLDER).mkdir()
+    for name, more in (("102.old.json", 1), ("102.recent.json", -600)):
+        (folder / name).touch()
+        os.utime(folder / name, (now, now - LIFETIME.total_seconds() - more))
+    if job == "patch":
+        protection.release(replace(context, plan=replace(context.plan, keep_snapshot_hours=1)), needless=False)
+    else:
+        assert node.prune(101, Doomed(name="nanny-1", operation_id="patch-1")).outcome == "ok"
+    assert [file.name for file in folder.iterdir()] == ["102.recent.json"]
 
 
 def test_the_snapshot_of_a_stream_stays_until_the_stream_goes(node: Node, tmp_path: Path) -> None:

@@ -70,6 +70,7 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
         for name, file in {"READ_TOKEN": "read", "STATIC_TOKEN": "static", "APT_CACHE": "cache"}.items():
             monkeypatch.setattr(leave, name, tmp_path / file)
         monkeypatch.setattr(leave.helper_settings, "load", lambda _: SimpleNamespace(pve_token_file=tmp_path / "job"))
+        monkeypatch.setattr(leave, "STATE_DIRS", [tmp_path / "helper"])
         monkeypatch.setattr(leave, "require_root", lambda: None)
         monkeypatch.setattr(leave, "read_cluster", lambda _: cluster.read(Pvesh()))
         monkeypatch.setattr(leave.control_plane, "request", lambda *_: made.calls.append("revoke") or True)
@@ -90,7 +91,11 @@ def test_the_last_node_removes_the_access_of_a_join_and_of_ansible(
         step.must("pveum", "user", "token", "add", user, "node-pve1")
     node.make_token("nanny-look@pve", "node-pve1.example.com", "NannyLook", "read")
     node.make_token("nanny-job@pve", "node-pve1.example.com", "NannyJob", "job")
+    saved = [node.folder / "pending-changes", node.folder / "helper/pending-changes"]
+    for folder in saved:
+        folder.mkdir(parents=True)
     assert node.leave() == 0
+    assert not any(folder.exists() for folder in saved)
     assert (node.access(), node.calls) == (before, ["revoke", "wait", "list", "purge"])
     assert CLONE_POOL not in {row["poolid"] for row in Pvesh().get("pools")}
     assert (node.shared.exists(), (node.folder / "cache").exists()) == (False, False)
