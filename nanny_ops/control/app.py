@@ -153,7 +153,12 @@ def _make_investigator(
 
 def _make_ticker(state: State) -> AsyncIOScheduler:
     ticker = scheduler.Ticker(
-        state.database, state.settings, state.counts, legacy.complete_confirmed, schedule_pulse=state.schedule_pulse
+        state.database,
+        state.settings,
+        state.counts,
+        legacy.complete_confirmed,
+        schedule_pulse=state.schedule_pulse,
+        own_reading=state.own_reading,
     )
     return scheduler.make(ticker, state.investigator.expire_overdue)
 
@@ -180,6 +185,8 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
     note_streams = partial(state.presence.round, state.database, state.streams, lambda: state.clock())
     presence = Worker(Bus(), note_streams, failure="streams not noted", retry=15)  # no event wakes it
     load = Worker(Bus(), state.overload.watch, failure="load not measured", retry=15)
+    await_own_guest = partial(state.own_reading.round, state.database, lambda: state.clock())
+    own_reading = Worker(Bus(), await_own_guest, failure="own guest not read", retry=5)
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI) -> AsyncIterator[None]:
@@ -190,7 +197,7 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
         def start_workers(_task: object) -> None:
             if state.phase == "ready":
                 state.schedule_pulse.beat()
-                workers = (executor, driver, notifier, refresher, matcher, explainer, presence, load)
+                workers = (executor, driver, notifier, refresher, matcher, explainer, presence, load, own_reading)
                 for worker in (ticker, clock, *workers):
                     worker.start()
 
@@ -209,6 +216,7 @@ def _make_lifespan(state: State) -> Callable[[FastAPI], AbstractAsyncContextMana
             await explainer.stop()
             await presence.stop()
             await load.stop()
+            await own_reading.stop()
             await driver.stop()
             await notifier.stop()
             await runner.stop()
@@ -260,6 +268,7 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
             await asyncio.to_thread(state.database.write_now, lambda tx: signature.adopt(tx, state.signer, now()))
         await asyncio.to_thread(restore_notice.announce, state.database, state.settings.data_dir, now())
         state.database.start()
+        await state.own_reading.begin(state.database, state.clock())
         await state.database.write(lambda tx: runtime_setting.publish(tx, state.settings))
         await runtime_setting.refresh(state.database, state.settings)
         state.bus.listen(state.sessions.recheck, Topic.RIGHTS)

@@ -17,6 +17,7 @@ from nanny_ops.control.assistant.fleet_watch import FleetWatch
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import node_claim, node_watch, rollup
 from nanny_ops.control.fleet.own_address import AddressWatch
+from nanny_ops.control.fleet.own_reading import OwnReading
 from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
 from nanny_ops.control.holds.interface import update_due_pins
@@ -79,6 +80,7 @@ class Ticker:
     clock: Callable[[], datetime] = now
     #: Beats after each sweep of the schedules; ``/health`` and heartbeats read it.
     schedule_pulse: Pulse = field(default_factory=Pulse)
+    own_reading: OwnReading = field(default_factory=OwnReading)
 
 
 def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOScheduler:
@@ -89,7 +91,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler.add_job(_guarded(lambda: _expire(ticker)), Every(EXPIRY_INTERVAL), next_run_time=first)
     scheduler.add_job(_guarded(lambda: _retain(ticker)), Every(RETENTION_INTERVAL), next_run_time=first)
     sweeps += (partial(_investigate_patches, ticker), partial(_schedule_scans, ticker, of_new=True))
-    sweeps += (partial(_advance_schedules, ticker, ticker.clock()),)
+    sweeps += (partial(_advance_schedules, ticker),)
     sweeps += (Refresher(ticker.database, ticker.settings, ticker.clock).tick,)
     sweeps += (ReleaseChecks(ticker.database, ticker.settings, ticker.clock).tick,)
     if not ticker.database.sqlite:  # another control plane may have changed them
@@ -136,8 +138,9 @@ async def follow_clock(scheduler: AsyncIOScheduler) -> float:
     return CLOCK_INTERVAL
 
 
-async def _advance_schedules(ticker: Ticker, started_at: datetime) -> None:
-    await schedule_tick.advance_schedules(ticker.database, ticker.clock, started_at)
+async def _advance_schedules(ticker: Ticker) -> None:
+    if not ticker.own_reading.wait_reason:
+        await schedule_tick.advance_schedules(ticker.database, ticker.clock)
     ticker.schedule_pulse.beat()
 
 
@@ -265,9 +268,9 @@ async def _investigate(ticker: Ticker, find_due: Callable[[Tx], list[trigger.Tri
 
 
 async def _remove_snapshots(ticker: Ticker) -> None:
-    if ticker.settings.snapshot_prune == "on" and await ticker.database.read(
-        lambda tx: prune.is_due(tx, ticker.clock())
-    ):
+    if ticker.settings.snapshot_prune != "on" or ticker.own_reading.wait_reason:
+        return
+    if await ticker.database.read(lambda tx: prune.is_due(tx, ticker.clock())):
         await ticker.database.write(lambda tx: prune.sweep(tx, ticker.clock(), window_of=removal_window.of_patch))
 
 

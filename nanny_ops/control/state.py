@@ -14,6 +14,7 @@ from nanny_ops.control.agents.duplicate import Replacements
 from nanny_ops.control.agents.metrics import Readings
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.own_reading import OwnReading
 from nanny_ops.control.fleet.proxmox import Uptimes
 from nanny_ops.control.http.services import Services
 from nanny_ops.control.investigations.investigator import Investigator, Turn
@@ -83,6 +84,7 @@ class State(Services):
     membership: Membership | None = None
     #: Beats after each sweep of the schedules.
     schedule_pulse: Pulse = field(default_factory=Pulse)
+    own_reading: OwnReading = field(default_factory=OwnReading)
     readings: Readings = field(default_factory=Readings)
     replacements: Replacements = field(default_factory=Replacements)
 

@@ -54,7 +54,7 @@ OUTCOME_UNKNOWN = (
 class Reply:
     """An answer, or why the agent must wait. ``ended`` is the order if this has ended it.
 
-    ``bound`` is target, node, storage, cluster, rest, parent, duplicate, moved, version or lease.
+    ``bound`` is target, node, storage, cluster, rest, parent, duplicate, moved, version, start or lease.
     """
 
     answer: AckAnswer | None = None
@@ -64,9 +64,12 @@ class Reply:
 
 
 def acknowledge(
-    tx: Tx, agent: HostAgent, order_id: str, ack: Ack, now: datetime, bounds: Bounds = DEFAULT_BOUNDS
+    tx: Tx, agent: HostAgent, order_id: str, ack: Ack, now: datetime, bounds: Bounds = DEFAULT_BOUNDS, *, hold: str = ""
 ) -> Reply:
-    """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too."""
+    """Record that an agent has received an order, or start it; idempotent. A request that must wait is recorded too.
+
+    ``hold`` is the reason if no order that changes a target may begin for the next seconds.
+    """
     order = lifecycle.owned(tx, agent, order_id)
     status = Status(order.status)
     if status in lease_store.NOT_STARTED and order.expires_at <= now:
@@ -81,6 +84,9 @@ def acknowledge(
         return Reply(answer=_answer(order))
     if status is Status.RUNNING:
         return _retry_reply(tx, order, ack.claim, now)
+    if hold and order.kind in EXCLUSIVE and order.spec.mode != "dry-run":
+        lifecycle.change(tx, order, asked_at=EPOCH, reason=WAITS + hold)
+        return Reply(wait=TargetBusy(hold, retry_after=relocation.RETRY_AFTER), bound="start")
     return _start(tx, order, ack, now, bounds)
 
 

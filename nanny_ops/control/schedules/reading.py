@@ -1,31 +1,15 @@
 """Proxmox VE is read afresh before a run is planned, since the last poll may have met a guest in its restart."""
 
-from collections.abc import Sequence
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import fresh_reading, own_machine, selection
+from nanny_ops.control.fleet import fresh_reading, selection
 from nanny_ops.control.schedules import conflict
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 
 #: Seconds that a run waits for the answers; it is then planned with what is known.
 PATIENCE = 15.0
-
-
-def awaits_own_guest(tx: Tx, keys: Sequence[str], started_at: datetime, now: datetime) -> bool:
-    """Ask for a reading of the control plane's guest unless one has arrived since its start; return whether it asked.
-
-    That reading pauses all changes if Proxmox VE has restored the guest.
-    """
-    schedules = filter(None, (schedule_store.get(tx, key) for key in keys))
-    for team_id in sorted({schedule.team_id for schedule in schedules}):
-        scopes = {target.place.scope for target in selection.all_candidates(tx, team_id)}
-        for guest in own_machine.guests(tx, team_id, scopes):
-            if guest.status == "running" and not fresh_reading.read_since(tx, guest.scope, guest.vmid, started_at):
-                fresh_reading.ask(tx, team_id, guest.scope, now)
-                return True
-    return False
 
 
 def agents_for_tick(tx: Tx, key: str, now: datetime) -> list[str]:

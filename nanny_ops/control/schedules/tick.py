@@ -13,18 +13,13 @@ from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import calendar as window_calendar
 from nanny_ops.control.windows import store as window_store
-from nanny_ops.protocol.text.clock import EPOCH
 
 log = structlog.get_logger()
 
 
-async def advance_schedules(database: Database, clock: Callable[[], datetime], started_at: datetime = EPOCH) -> None:
-    """Advance the schedules that are due, each in a transaction of its own; ``started_at`` is that of this process."""
+async def advance_schedules(database: Database, clock: Callable[[], datetime]) -> None:
+    """Advance the schedules that are due, each in a transaction of its own."""
     while keys := await database.read(lambda tx: schedule_store.due(tx, clock())):
-        if started_at <= clock() < started_at + fresh_reading.POLLED_WITHIN and await database.write(
-            lambda tx: schedule_reading.awaits_own_guest(tx, keys, started_at, clock())
-        ):
-            return
         # All at once, so that one slow agent is waited for once. A schedule that fails here is logged by its step.
         await asyncio.gather(*(_read_afresh(database, key, clock) for key in keys), return_exceptions=True)
         for key in keys:

@@ -40,9 +40,9 @@ async def list_open_operations(
 @router.post("/api/operations/{operation_id}/ack", responses=WAITS)
 async def acknowledge_operation(operation_id: str, body: Ack, agent: AsAgent, control: Control) -> AckAnswer:
     """Record that the agent has received the task, or start it; ``proceed`` says whether the agent should continue."""
-    bounds = bounds_of(control.settings)
+    bounds, hold = bounds_of(control.settings), control.own_reading.wait_reason
     reply = await control.database.write(
-        lambda tx: leases.acknowledge(tx, agent, operation_id, body, control.clock(), bounds)
+        lambda tx: leases.acknowledge(tx, agent, operation_id, body, control.clock(), bounds, hold=hold)
     )
     return to_answer(control, reply)
 

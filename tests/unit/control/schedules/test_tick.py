@@ -10,7 +10,6 @@ from structlog.testing import capture_logs
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.schedules import reading as schedule_reading
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.schedules.store import schedule_store
@@ -59,21 +58,3 @@ async def test_a_run_is_planned_with_the_answers_of_its_agents(
     monkeypatch.setattr(schedule_reading, "PATIENCE", 0.1)
     await schedule_tick.advance_schedules(night.database, lambda: night.now)
     assert name in night.targets(night.runs()[-1].rollout_id)
-
-
-@pytest.mark.parametrize("is_read", [True, False])
-async def test_after_a_start_no_run_opens_before_the_own_guest_is_read_or_a_poll_is_overdue(
-    night: ScheduledFleet, now: datetime, monkeypatch: pytest.MonkeyPatch, is_read: bool
-) -> None:
-    name = next(machine.name for machine in night.machines.values() if machine.tags == "web")
-    night.add()
-    night.report(name, tags="nanny-ops")
-    started_at = night.now = now + timedelta(hours=1)
-    monkeypatch.setattr(schedule_reading, "PATIENCE", 0.1)
-    await schedule_tick.advance_schedules(night.database, lambda: night.now, started_at)
-    assert night.states() == []
-    night.now += timedelta(seconds=5) if is_read else fresh_reading.POLLED_WITHIN
-    if is_read:
-        monkeypatch.setattr(fresh_reading, "read_since", lambda _tx, _scope, _vmid, since: since == started_at)
-    await schedule_tick.advance_schedules(night.database, lambda: night.now, started_at)
-    assert night.states() == ["open"]
