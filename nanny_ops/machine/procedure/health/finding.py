@@ -31,11 +31,18 @@ class Finding:
     may_be_drawn: bool = False
     #: What shows it, for the evidence: a line of a log, or what a test has found.
     line: str = ""
+    #: Whether it is one of the states that a crashing service passes through, such as "failed" and "crashing".
+    is_outage: bool = False
 
     @property
     def key(self) -> tuple[str, str, str]:
-        """Return what identifies it from one look to the next."""
+        """Return its subject, and how that has changed."""
         return self.change.item.kind, self.change.item.name, self.change.how
+
+    @property
+    def timer(self) -> tuple[str, str, str]:
+        """Return what identifies it from one look to the next, whichever state of an outage a look catches."""
+        return (*self.key[:2], "outage") if self.is_outage else self.key
 
     @property
     def unit(self) -> str:
@@ -47,6 +54,11 @@ class Finding:
 def loss(item: Item, how: str, predicate: str, weight: Weight, patience: float, *, startable: bool = False) -> Finding:
     """Return the finding that an item is lost."""
     return Finding(Change(item, how, True, predicate), weight, patience, startable=startable)
+
+
+def outage(item: Item, how: str, predicate: str, weight: Weight, patience: float) -> Finding:
+    """Return the finding that a service is down, or does not stay up."""
+    return Finding(Change(item, how, True, predicate), weight, patience, is_outage=True)
 
 
 def note(item: Item, how: str, predicate: str) -> Finding:

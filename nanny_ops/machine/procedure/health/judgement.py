@@ -76,7 +76,7 @@ class Judgement:
     to_remedy: list[str] = field(default_factory=list)
     #: Seconds until the next look is worth its cost.
     pause: float = MIN_PAUSE
-    #: Since when each open finding has lasted, by its key.
+    #: Since when each open finding has lasted, by its ``timer``.
     _since: dict[tuple[str, str, str], float] = field(default_factory=dict)
     #: The same, whether it was excused or not.
     _seen_since: dict[tuple[str, str, str], float] = field(default_factory=dict)
@@ -137,6 +137,7 @@ class Judgement:
         ====================  ===============  =======================  ==============================================
         a firm finding        any              any                      ends ``broken``
         no firm one           some             within :data:`LIMIT`     goes on
+        no firm one           a firm one       over                     goes on if that can still become due
         no firm one           some             over                     ends ``degraded`` with a loss, or ``unknown``
         no firm one           none             within, not yet steady   goes on
         a weak finding        none             steady, or over          ends ``degraded``
@@ -176,7 +177,7 @@ class Judgement:
 
         if firm:
             self._end_broken(firm)
-        elif waited_for and not is_over:
+        elif waited_for and (not is_over or self._is_decided_soon(waited_for, at)):
             self.pause = self._pause_for(waited_for, at)
         elif waited_for:
             self._end_in_doubt()
@@ -193,14 +194,14 @@ class Judgement:
             return
         self._limit = max(self._limit, at - self.began + SILENT)
         for finding in self._open():
-            self._since[finding.key] = max(self._since[finding.key], at + AFTER_RESTART - finding.patience)
+            self._since[finding.timer] = max(self._since[finding.timer], at + AFTER_RESTART - finding.patience)
 
     def miss(self, why: str, at: float, *, stopped: bool) -> None:
         """Take into account that a look has failed; ``stopped`` if the guest does not run any more."""
         if self._unread_since is None:
             self._unread_since = at
         self.pause = MAX_PAUSE / 2
-        if at - self._unread_since < UNREADABLE and at - self.began < self._limit:
+        if at - self._unread_since < UNREADABLE and at - self.began < max(self._limit, AT_WORK):
             return
         self.findings = []  # those of an earlier look may be over by now
         if stopped:
@@ -244,7 +245,7 @@ class Judgement:
         """Return whether a job that began between the patch and a loss still runs, as a backup of an hour does."""
         if finding.weight != "lost" or finding.change.how in LATENT:
             return False
-        lost_at = look.time - (at - self._seen_since.get(finding.key, at))
+        lost_at = look.time - (at - self._seen_since.get(finding.timer, at))
         for name, unit in look.units.items():
             old = self.course.before.units.get(name)
             was_idle = old is None or not (old.is_up or old.is_at_work)
@@ -253,13 +254,13 @@ class Judgement:
         return False
 
     def _never_back(self, look: Sample, at: float) -> list[Finding]:
-        """At the time limit, return the losses that were long excused; a service that hangs in its start is one."""
+        """At the time limit, return the losses that were long excused, and the services that never finish a start."""
         lasting = []
         for index, finding in enumerate(self.findings):
-            if at - self._seen_since.get(finding.key, at) < SILENT:
+            if at - self._seen_since.get(finding.timer, at) < SILENT:
                 continue
             unit = look.find(finding.unit)
-            if finding.weight == "starting" and unit is not None and unit.sub.startswith("start"):
+            if finding.weight == "starting" and unit is not None and unit.is_trying_to_start:
                 change = replace(finding.change, how="failed", lost=True)
                 self.findings[index] = replace(finding, change=change, weight="lost")
             lasting.append(self.findings[index])
@@ -270,6 +271,12 @@ class Judgement:
         is_loading = self._goes_back and any(one.explains and one.unit in self.course.busy for one in self._open())
         if self._open() and at - self.began < AT_WORK and (is_loading or self.course.is_database_busy):
             self._limit = max(self._limit, at - self.began + SILENT + MAX_PAUSE)
+
+    def _is_decided_soon(self, waited_for: list[Finding], at: float) -> bool:
+        """Return whether firm evidence lacks only its patience, as when systemd gives up just before the time limit."""
+        firm = (finding for finding in waited_for if finding.weight == "firm")
+        # With ``_goes_back``, ``_never_back`` ends every excuse.
+        return at - self.began < AT_WORK and any(self._goes_back or not self._is_excused(one, at) for one in firm)
 
     def _awaits_start(self, finding: Finding) -> bool:
         """Return whether a finding is about a service that may be started, which is tried only once."""
@@ -282,17 +289,17 @@ class Judgement:
 
     def _update_timers(self, at: float, *, may_start: bool) -> None:
         """Record since when each open finding has lasted; one that went away and came back begins anew."""
-        self._since = {finding.key: self._since.get(finding.key, at) for finding in self._open()}
+        self._since = {finding.timer: self._since.get(finding.timer, at) for finding in self._open()}
         self._seen_since = {key: self._seen_since.get(key, at) for key in self._since}
         for finding in self._open():
             if self._is_excused(finding, at) or (may_start and self._awaits_start(finding)):
-                self._since[finding.key] = at
+                self._since[finding.timer] = at
 
     def _patience_left(self, finding: Finding, at: float) -> float:
         """Return the seconds until a finding is due; a service that is still starting never is."""
         if finding.weight == "starting":
             return LIMIT
-        return self._since.get(finding.key, at) + finding.patience - at
+        return self._since.get(finding.timer, at) + finding.patience - at
 
     def _is_excused(self, finding: Finding, at: float) -> bool:
         """Return whether something that is still starting would explain a finding.

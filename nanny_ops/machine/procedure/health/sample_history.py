@@ -26,6 +26,8 @@ class Course:
     first: Sample | None = None
     #: How often each service has been started anew between the looks.
     restarts: Counter[str] = field(default_factory=Counter)
+    #: The services that have shown a failure in any look; a start by an order erases the signs of one.
+    crashed: set[str] = field(default_factory=set)
     #: The longest time that a service has stayed up before it ended again.
     longest_life: dict[str, float] = field(default_factory=dict)
     #: Since when each service that was started after the patch began has been up.
@@ -76,6 +78,7 @@ class Course:
             self.permanent_errors.setdefault((source, line), set()).add(last)
         earlier = self.last.units if self.last and self.last.boot == look.boot else {}
         self.busy = set()
+        self.crashed.update(name for name, unit in look.units.items() if unit.shows_failure)
         for name, unit in look.units.items():
             old = earlier.get(name)
             if old is not None:
@@ -109,7 +112,9 @@ class Course:
         return bool(unit.pid) and (old is None or old.pid != unit.pid or look.boot != self.before.boot)
 
     def _compare(self, old: Unit, unit: Unit, at: float) -> None:
-        is_another = old.pid not in (0, unit.pid) and bool(unit.pid) and old.is_up
+        # The counter of restarts may have been reset. A sound service may change its process during its first start.
+        has_ended = old.is_up or old.sub == "auto-restart" or (old.sub == "start" and unit.restarts > 0)
+        is_another = old.pid not in (0, unit.pid) and bool(unit.pid) and has_ended
         if count := max(unit.restarts - old.restarts, int(is_another)):
             self.restarts[unit.name] += count
         if self.last_at is None:

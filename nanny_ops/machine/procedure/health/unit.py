@@ -66,6 +66,8 @@ class Unit:
     #: Seconds that it may take to start; infinite is 0.
     start_timeout: float = 0
     restarts_itself: bool = False
+    #: Whether only a failure makes systemd restart it.
+    restarts_on_failure: bool = False
     cpu_seconds: float | None = None
     #: Whether systemd has queued its start or stop, as while something that it comes after is starting.
     queued: bool = False
@@ -96,6 +98,16 @@ class Unit:
     def is_alive(self) -> bool:
         """Return whether it runs or is on its way."""
         return self.is_up or self.is_on_its_way
+
+    @property
+    def is_trying_to_start(self) -> bool:
+        """Return whether it is in its own start, or waits for its restart after a failure."""
+        return self.sub.startswith("start") or (self.sub == "auto-restart" and self.result != "success")
+
+    @property
+    def shows_failure(self) -> bool:
+        """Return whether a run has failed lately; each start clears the result, and the journal may not answer."""
+        return self.result != "success" or bool(self.failures) or (self.restarts_on_failure and self.restarts > 0)
 
     @property
     def kind(self) -> str:
@@ -166,6 +178,7 @@ def _of_systemd(row: dict[str, str]) -> Unit:
         exit_status=number(row["status"]),
         start_timeout=sum(int(n) * _SECONDS[word] for n, word in re.findall(r"(\d+)(ms|min|s|h|d)\b", row["timeout"])),
         restarts_itself=row["restart"] not in ("", "no"),
+        restarts_on_failure=row["restart"] in ("on-failure", "on-abnormal", "on-abort", "on-watchdog"),
         cpu_seconds=number(row["cpu"]) / 1e9 or None,
         queued=bool(number(row["job"])),
         at_boot=row["file_state"] in ("enabled", "generated") or bool(row["wanted_by"] or row["required_by"]),

@@ -51,7 +51,7 @@ def _weigh(scene: SampleContext, lost: Failure) -> Finding | None:
     if lost.seen.ability == "ends well":
         return _failed_job(item, old, present)
     if present is None or not present.is_alive:
-        finding = _down(scene, item, old, present)
+        finding = replace(_down(scene, item, old, present), is_outage=True)
         awaited = _awaited(scene) if finding.weight != "note" else ""
         return starting(item, f"may wait for {awaited}, which is still starting") if awaited else finding
     if lost.seen.ability == "not unhealthy":

@@ -2,6 +2,7 @@
 
 import signal
 from collections.abc import Iterator
+from dataclasses import replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.comparison import Failure, Observation
@@ -15,6 +16,7 @@ from nanny_ops.machine.procedure.health.finding import (
     Weight,
     loss,
     note,
+    outage,
     starting,
 )
 from nanny_ops.machine.procedure.health.kinds import user_managers
@@ -63,7 +65,7 @@ def _of_process(scene: SampleContext, change: Change, old: Unit | None) -> Findi
     if any(heir and heir.has_script for heir in heirs):
         return None
     may_start = change.lost and old is not None and old.is_enabled
-    return Finding(change, "firm" if change.lost else "note", 2 * ONCE_MORE, startable=may_start)
+    return Finding(change, "firm" if change.lost else "note", 2 * ONCE_MORE, startable=may_start, is_outage=True)
 
 
 def _down(scene: SampleContext, item: Item, old: Unit, unit: Unit | None) -> Finding:
@@ -90,7 +92,7 @@ def _down(scene: SampleContext, item: Item, old: Unit, unit: Unit | None) -> Fin
     is_wanted = unit.at_boot or not old.at_boot
     may_start = is_daemon and is_wanted and not has_crashed and unit.load == "loaded"
     can_start = scene.before.has_systemd or old.has_script
-    return loss(item, how, predicate, weight, ONCE_MORE, startable=may_start and can_start)
+    return replace(outage(item, how, predicate, weight, ONCE_MORE), startable=may_start and can_start)
 
 
 def _was_cut_off(scene: SampleContext, old: Unit, unit: Unit) -> bool:
@@ -124,7 +126,7 @@ def _resembles(item: Item, other: Item) -> bool:
 
 
 def _survivors(scene: SampleContext) -> Iterator[Finding]:
-    """Yield the services that are not down, but are starting, crash, or have another name."""
+    """Yield the services that are starting, crash, or have another name, and those that have ended during the look."""
     for item in scene.before.services:
         if item.name.startswith(CONTAINER):
             continue
@@ -138,6 +140,15 @@ def _survivors(scene: SampleContext) -> Iterator[Finding]:
                 yield finding
             elif unit.name != item.name:
                 yield note(item, "replaced", f"was replaced by {unit.name}")
+        elif _has_just_ended(scene, item):
+            yield _down(scene, item, old, scene.now.find(item.name))
+
+
+def _has_just_ended(scene: SampleContext, item: Item) -> bool:
+    """Return whether the profile still has a service that is down; a slow look reads the units much later."""
+    present = scene.now.served.find("service", item.name)
+    was_alive = present is not None and present.state in ("running", "starting")
+    return item.state == "running" and was_alive and scene.now.find(item.name) is not None
 
 
 def unsettled(scene: SampleContext, item: Item, unit: Unit) -> Finding | None:
@@ -165,11 +176,14 @@ def _crashing(scene: SampleContext, item: Item, unit: Unit) -> Finding | None:
         return None
     # Restarts since an earlier watch tell nothing of how long it stays up.
     at, life = scene.course.last_at or 0, scene.course.longest_life.get(unit.name, RECENT / 2)
-    if at - scene.course.up_since.get(unit.name, at) > 2 * max(life, START):
+    uptime = at - scene.course.up_since.get(unit.name, at)
+    if uptime > 2 * max(life, START):
         return None
-    # Without a failure in the journal, it may be a worker that now ends after each task.
-    weight: Weight = "firm" if (unit.failures or unit.result != "success") and not was_unsteady else "weak"
-    return loss(item, "crashing", f"keeps stopping, and was restarted {counted(count, 'time')}", weight, RETRYING)
+    # Without a failure, it may be a worker that now ends after each task.
+    weight: Weight = "firm" if unit.name in scene.course.crashed and not was_unsteady else "weak"
+    predicate = f"keeps stopping, and was restarted {counted(count, 'time')}"
+    # The present process may be the one that stays up, so its time does not count towards a rollback.
+    return outage(item, "crashing", predicate, weight, RETRYING + (uptime if weight == "firm" else 0))
 
 
 KIND = Kind(_observe, _weigh, (_survivors,), (suppressions.comes_and_goes, suppressions.is_lost_already))
