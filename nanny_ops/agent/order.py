@@ -73,6 +73,8 @@ class Finding:
     trial: KernelTrial | None = None
     #: The state that an ordered rollback has kept.
     kept_states: list[KeptState] = field(default_factory=list)
+    #: What to do for a guest that a failed rollback has left locked; a part of the reason.
+    way_out: str = ""
     report: PatchReport | None = None
     #: As in ``JobResult``.
     baseline: str = ""

@@ -116,6 +116,11 @@ class RollbackInterrupted(ProxmoxError):
 
     code = "rollback_interrupted"
 
+    @property
+    def way_out(self) -> str:
+        """Return the part of the message that says what an admin has to do."""
+        return str(self.details.get("way_out", ""))
+
 
 class TaskFailed(ProxmoxError):
     """A Proxmox VE task failed."""

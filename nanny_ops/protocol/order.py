@@ -58,6 +58,8 @@ class OrderResult:
     output: Annotated[str, MaxLen(OUTPUT_CAP)] = ""
     #: Of a rollback: the state that it has kept.
     kept_states: KeptStates = field(default_factory=list)
+    #: Of a rollback: the part of the reason that says what to do for a guest that its failure has left locked.
+    way_out: Annotated[str, MaxLen(4096)] = ""
     lease: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     claim: Claim = ""
 

@@ -461,6 +461,8 @@ class PatchReport:
     strays: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: What to do about a lock that the failed removal of a snapshot has left on the guest; empty without one.
     lock_left: Annotated[str, MaxLen(4096)] = ""
+    #: The part of the reason that says what to do for a guest that a failed rollback has left locked.
+    way_out: Annotated[str, MaxLen(4096)] = ""
     #: nanny-ops snapshots that this job removed, its own and old ones, and backups that made room for its own.
     removed: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     cautions: Annotated[list[Caution], MaxLen(MAX_STEPS)] = field(default_factory=list)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
-from nanny_ops.protocol import record_text, result_record
+from nanny_ops.protocol import data_loss, record_text, result_record
 from nanny_ops.protocol.action import Action, Advice, OfferedAction
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.notification import Severity
@@ -232,5 +232,7 @@ def _abridged(item: ReportItem) -> ReportItem:
         lines = [*filter(None, [item.suspect]), "The full report has the details."]
         return replace(item, lines=lines).with_advice(Advice())
     loss = "rollbacks discarded recent changes; the full report lists the periods" if item.has_data_loss else None
+    if data_loss.UNCERTAIN in item.record.values("data_loss"):
+        loss = data_loss.UNCERTAIN
     cause = item.record.values("cause")[:1]
     return item.with_record(result_record.of(item.status, cause=cause, data_loss=loss, action=SEE_FULL_REPORT))

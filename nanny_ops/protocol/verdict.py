@@ -44,7 +44,7 @@ TONES: dict[Level, Tone] = {
 DOWN: frozenset[Level] = frozenset({"degraded", "unknown"})
 PASSED: frozenset[Level] = frozenset({"success", "warning"})
 #: Reasons that tell the way back of a guest that stays broken.
-WAY_BACK = ("state_outside", "serves_storage", "restorable")
+WAY_BACK = ("state_outside", "serves_storage", "restorable", "way_out")
 #: How many services or packages a value lists.
 NAMED = held_text.NAMED
 
@@ -463,6 +463,14 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "before a rollback, stop the guests with disks on this storage, and save the data stored since the snapshot",
     ),
     "restorable": _code("warning", "restorable from a backup", "safeguards", "a backup was taken before the patch"),
+    # Its detail is the action, which only the node can compose.
+    "way_out": _code(
+        "warning",
+        "to be unlocked",
+        "action",
+        "a failed rollback may have left the guest stopped and locked",
+        "run the Proxmox VE commands that the result lists",
+    ),
     "lock_left": _code(
         "warning",
         "still locked",
@@ -561,6 +569,12 @@ class VerdictReason:
             return result_record.of(entry.words, status=fact, failure=detail if is_new else None)
         value = detail if entry.fact.casefold() in detail.casefold() else f"{fact}: {detail}" if detail else fact
         return result_record.of(entry.words, **cast("Facts", {entry.field: value}))
+
+    def actions(self) -> list[Advice]:
+        """Return its actions, which may have the placeholders GUEST and ORDER."""
+        if self.entry.field == "action" and self.detail:
+            return [Advice.of(_as_value(self.detail))]
+        return [one.filled({"PACKAGES": ",".join(self.names)}) for one in self.entry.actions]
 
     def describe(self) -> str:
         """Return its record as sentences."""
@@ -677,6 +691,12 @@ class TargetVerdict:
         return self.reason(Outcome.ROLLED_BACK) is not None and self.level not in DOWN and not self.has_lasting_failure
 
     @property
+    def is_loss_uncertain(self) -> bool:
+        """Return whether its only rollback has failed, so that it is unknown whether changes were discarded."""
+        has_discarded = (self.search is not None and self.search.rollbacks > 0) or self.discarded_seconds is not None
+        return self.reason(Outcome.ROLLBACK_FAILED) is not None and not (has_discarded or self.reason(*_AFTER_ROLLBACK))
+
+    @property
     def is_repaired(self) -> bool:
         """Return whether downgrades have ended what its patch broke, and nothing has failed since."""
         return self.repair is not None and self.repair.has_worked and self.level not in DOWN
@@ -743,7 +763,7 @@ class TargetVerdict:
             return list(dict.fromkeys([*search_result.discarded(self.search), *(one.describe() for one in own)]))
         if self.discarded_seconds is not None or self.reason(*_AFTER_ROLLBACK):
             return data_loss.describe(own, 1, self.discarded_seconds)
-        return [data_loss.UNCERTAIN] if self.reason(Outcome.ROLLBACK_FAILED) else []
+        return [data_loss.UNCERTAIN] if self.is_loss_uncertain else []
 
     def actions(
         self,
@@ -768,7 +788,7 @@ class TargetVerdict:
             is_unprotected_host = reason.code == "no_protection" and target.startswith("host")
             if is_unprotected_host or (reason.code == "health_unknown" and names_rollback):
                 continue
-            actions = [one.filled({"PACKAGES": ",".join(reason.names)}) for one in reason.entry.actions]
+            actions = reason.actions()
             advises = reason.entry.advises
             if is_upgrade and actions and reason.code in UPGRADE_REMEDIES:
                 actions = [UPGRADE_REMEDIES[reason.code].as_value()]
@@ -842,7 +862,7 @@ class TargetVerdict:
         """Return the record of a reason without what the ``earlier`` record or the search states."""
         if reason.code in SEARCHED and self.search is not None:
             return replace(reason, detail="").record() if reason.code == "loss_stays" else None
-        if reason.code == "downgraded" and self.repair is not None:
+        if reason.code == "way_out" or (reason.code == "downgraded" and self.repair is not None):
             return None
         reason = self._without_repetition(reason)
         detail = phrases.value(reason.detail).casefold()

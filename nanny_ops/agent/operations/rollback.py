@@ -51,6 +51,7 @@ class Rollback(JobOperation[OrderRecord]):
             reason=reason,
             output=output,
             kept_states=finding.kept_states,
+            way_out=finding.way_out,
             lease=order.lease,
             claim=order.claim,
         )

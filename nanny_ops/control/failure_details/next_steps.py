@@ -17,11 +17,11 @@ from nanny_ops.control.update_status.package_pattern import bare_name
 from nanny_ops.control.update_status.store.offered_store import Version
 from nanny_ops.protocol import held_text, record_text, result_record
 from nanny_ops.protocol.action import Action, Advice
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.rollout import RolloutTerms
-from nanny_ops.protocol.search import Proof
+from nanny_ops.protocol.search import Proof, SearchRecord
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
 
@@ -69,7 +69,7 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
         return ResultRecord()
     notes = [f"this patch followed the failed patch {spec.follows}, without its suspects"]
     found = result_record.of(cause=_causes(tx, patch, verdict), note=notes if spec.follows else None)
-    return result_record.merged(found.adding(note=overwritten(tx, patch)), _outlook(tx, patch))
+    return result_record.merged(found.adding(note=overwritten(tx, patch)), _outlook(tx, patch, verdict))
 
 
 def _causes(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
@@ -98,14 +98,16 @@ def _of_sequel(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> ResultRecord:
     return found.adding(cause=held_text.causes({one: own.proof_of(one) for one in tried if one in blamed}))
 
 
-def _outlook(tx: Tx, patch: StoredOrder) -> ResultRecord:
+def _outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultRecord:
     """Return what is held, and what happens next, after a patch that has broken its target."""
     own = failure_history.of_target(tx, patch)
     if own.order_id != patch.id:
         return ResultRecord()
-    found = result_record.of(held=held_versions.held(own, own.versions.held_suspects))
+    found = result_record.of(held=held_versions.held(own, held_after(tx, patch, own)))
+    run = installing_run(tx, patch, verdict.search)
     if _has_only_stopped(patch, own):
-        return result_record.merged(found, _after_stop(own, in_command(tx, patch), is_scheduled=goes_on(tx, patch)))
+        planned = f"{run} installs {_OTHERS}" if goes_on(tx, patch) and own.versions.held_suspects else ""
+        return result_record.merged(found, _after_stop(own, in_command(tx, patch), planned))
     if own.damage and own.versions.held_suspects:
         found = found.adding(note="a hold only prevents new installations, and does not remove an installed version")
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
@@ -114,7 +116,27 @@ def _outlook(tx: Tx, patch: StoredOrder) -> ResultRecord:
         return found.adding(action=held_versions.search_by_hand(in_command(tx, patch)))
     if not goes_on(tx, patch):
         return result_record.merged(found, _by_hand(tx, patch, own, others))
-    return found.adding(planned=_of_schedule(own, others))
+    return found.adding(planned=_of_schedule(own, others, run))
+
+
+def held_after(tx: Tx, patch: StoredOrder, own: FailureHistory) -> list[Version]:
+    """Return the held suspects of a patch's target, without those of which the patch has tried another version.
+
+    The history keeps such a version for the other targets, but this target is no longer offered it.
+    """
+    tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
+    names = {name for name, _ in tried}
+    return [one for one in own.versions.held_suspects if one in tried or one[0] not in names]
+
+
+def installing_run(tx: Tx, patch: StoredOrder, search: SearchRecord | None) -> str:
+    """Return the words for the run that installs the updates that a failed patch has left.
+
+    The e-mail about a failure is written before its run decides whether the guest gets another patch.
+    """
+    parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
+    is_undecided = parent is not None and parent.status in OPEN and not (search and search.stop)
+    return "this run or the next one" if is_undecided else "the next run"
 
 
 def remainder_of_patch(tx: Tx, patch: StoredOrder) -> Remainder | None:
@@ -181,10 +203,8 @@ def _has_only_stopped(patch: StoredOrder, own: FailureHistory) -> bool:
     return patch.outcome == Outcome.SCRIPT_FAILED and not own.damage
 
 
-def _after_stop(own: FailureHistory, named: str, *, is_scheduled: bool) -> ResultRecord:
-    found = result_record.of(
-        planned=f"the next run installs {_OTHERS}" if is_scheduled and own.versions.held_suspects else None
-    )
+def _after_stop(own: FailureHistory, named: str, planned: str) -> ResultRecord:
+    found = result_record.of(planned=planned or None)
     if not own.is_half_installed:
         return found
     return found.adding(
@@ -198,14 +218,14 @@ def repair_action(named: str) -> Advice:
     return Advice.of("fix the cause, then run ", Action.REPAIR(named), " to finish the installation")
 
 
-def _of_schedule(own: FailureHistory, others: int) -> str:
+def _of_schedule(own: FailureHistory, others: int, run: str) -> str:
     if own.is_hopeless:
         return suspension(own)
     if own.damage:
         return "later runs skip this system until it is repaired"
     if not own.versions.held_suspects:
         return "the next run retries the updates"
-    return f"the next run installs {_OTHERS}" if others else ""
+    return f"{run} installs {_OTHERS}" if others else ""
 
 
 def suspension(own: FailureHistory) -> str:

@@ -31,7 +31,7 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
     """Return the details of a patch by its verdict or its rollout's; with ``is_shown`` the reader sees its page."""
     verdict = downgrade_repair.verdict_after_bisection(tx, next_steps.corrected_verdict(tx, patch, verdict))
     own, named = failure_history.of_target(tx, patch), next_steps.in_command(tx, patch)
-    told = _with_history(target_details.of_verdict(patch.id, verdict), next_steps.record(tx, patch, verdict), own)
+    told = _with_history(tx, patch, verdict, own)
     stored = verdict.search.held if verdict.search else []
     if stored and not any((one.name, one.version) in own.held for one in stored):  # released or replaced since
         told = told.replacing(held=None)
@@ -105,14 +105,15 @@ def after_rollback(tx: Tx, patch: StoredOrder) -> str:
     )
 
 
-def _with_history(told: Story, today: ResultRecord, own: FailureHistory) -> Story:
-    """Add what the history says; its Cause and Held are newer than those that a run has stored."""
+def _with_history(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, own: FailureHistory) -> Story:
+    """Return a verdict's details with what the history says, whose Cause and Held are newer than the stored ones."""
+    told, today = target_details.of_verdict(patch.id, verdict), next_steps.record(tx, patch, verdict)
     record = told.as_record()
     if today.values("cause"):
         record = record.replacing(cause=None)
     if today.values("held"):
         told, record = (
-            replace(told, held=held_versions.with_proofs(own, own.versions.held_suspects)),
+            replace(told, held=held_versions.with_proofs(own, next_steps.held_after(tx, patch, own))),
             record.replacing(held=None),
         )
     return told.with_record(result_record.merged(record, today))

@@ -119,11 +119,8 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool, is_pinned: bool) -> Resul
     if history.versions.needs_admin or history.is_hopeless:
         return found.adding(action=held_versions.search_by_hand(named))
     if search.stop != "done":
-        return (
-            found
-            if condition.needs_repair_check(history)
-            else found.adding(planned="the next run installs the updates that are not held")
-        )
+        planned = f"{next_steps.installing_run(tx, tries.patch, search)} installs the updates that are not held"
+        return found if condition.needs_repair_check(history) else found.adding(planned=planned)
     if tries.held and lacks_fixes:
         return found.adding(action=held_versions.for_urgent_fix(tries.held))
     if tries.held and tries.has_failed_at_reboot and not is_pinned:

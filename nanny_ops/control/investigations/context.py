@@ -21,6 +21,7 @@ from nanny_ops.protocol.agents.policy import FOLDER, MAX_FOLDERS
 from nanny_ops.protocol.diagnosis import Diagnosis, TimelineEntry
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.timeline import with_timeline
+from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.pve.inventory import UNNAMED
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from nanny_ops.protocol.text.local_times import moment
@@ -39,6 +40,8 @@ CHANGES = {
     "node.online": "online again",
     "backup.failed": "backup failed",
 }
+#: By the level of its verdict, the words for a patch whose script has succeeded.
+DESPITE_SUCCESS = {"degraded": "failed the health check", "unknown": "ended, health unknown", "failed": "partly failed"}
 CHANGE_PERIOD, USAGE_PERIOD = timedelta(days=7), timedelta(hours=1)
 #: Events that are read, and changes that are listed.
 MAX_EVENTS, MAX_CHANGES = 200, 10
@@ -125,6 +128,8 @@ def _describe(event: event_store.Event) -> str:
         more = ", ".join(f"{name} from {size['from']} to {size['to']}" for name, size in detail.items())
     elif event.kind == "guest.migrated":
         more = f"from {detail['from']} to {detail['to']}"
+    elif detail.get("outcome") in GOOD and detail.get("verdict") in DESPITE_SUCCESS:
+        more = DESPITE_SUCCESS[detail["verdict"]]
     else:
         more = (detail.get("outcome") or "").replace("_", " ")
     return f"{record['object']}: {CHANGES[event.kind]} {more}".rstrip()

@@ -6,7 +6,7 @@ repeated turns, a cancellation and a second control plane cannot add a step twic
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -16,7 +16,7 @@ from nanny_ops.control.accounts.principal import HostAgent, Person, Principal
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.investigations import kind as investigation_kind
-from nanny_ops.control.investigations import peers, transcripts
+from nanny_ops.control.investigations import peers, transcripts, trigger
 from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.investigations.action import Approvals, proposed_actions
 from nanny_ops.control.investigations.context import readable_folders, with_changes
@@ -196,6 +196,11 @@ class Investigator:
         if investigation_kind.spec_of(transcript.order).step:
             transcript.order = _finish_step(tx, transcript, status, now)
             return
+        if disturbance := _disturbance(tx, transcript.order):
+            if transcript.order.created_by in {trigger.SCHEDULE, trigger.FAILED_PATCH}:  # nobody waits for an answer
+                transcript.order = lifecycle.cancel(tx, transcript.order, disturbance, now)
+                return
+            content = replace(content, partial=f"{disturbance} {content.partial}".strip(), only_lacks_readings=False)
         own = with_failure_details(tx, transcript.order, content)
         diagnosis = peers.follow(tx, transcript, own, now, may_wait=status is Status.COMPLETED)
         if diagnosis is None:
@@ -228,6 +233,13 @@ def _answer(transcript: Transcript, usage: TokenUsage) -> Answer | None:
     if order.status == Status.COMPLETED and investigation_kind.spec_of(order).step:
         content = STEP_ENDED
     return Answer(content, transcript.turn, usage, transcript.episode_id) if content else None
+
+
+def _disturbance(tx: Tx, order: StoredOrder) -> str:
+    """Return why the findings are unreliable if a task may have shut the target down meanwhile; else empty."""
+    if not (found := trigger.shutdowns(tx, order, order.started_at or order.created_at)):
+        return ""
+    return f"A {found[0].kind} ({found[0].id}) ran during the investigation, so the findings may be its effects."
 
 
 def _finish(

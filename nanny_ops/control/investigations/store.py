@@ -59,6 +59,13 @@ def setbacks_since(tx: Tx, since: datetime, like: StoredOrder | None = None) -> 
     return sorted(found, key=lambda order: (order.finished_at or since, order.id))
 
 
+def shutdowns_since(tx: Tx, since: datetime, like: StoredOrder) -> list[StoredOrder]:
+    """Return the rollbacks and reboots that have run after a time, with the team and the target of an order."""
+    chosen = (operations.c.team_id == like.team_id) & (operations.c.target == like.target)
+    chosen &= operations.c.kind.in_(("rollback", "reboot")) & operations.c.started_at.is_not(None)
+    return _select(tx, chosen & (_RUNNING | (operations.c.finished_at > since)))
+
+
 def tokens_since(tx: Tx, since: datetime) -> int:
     """Return the tokens that the orders of all teams have used since a time."""
     uses_models = operations.c.kind.in_(("investigation", "run", "generation", "patch", "rollback"))

@@ -25,6 +25,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records import verdict as patch_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.update_status import status_update
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
 from nanny_ops.protocol.logic import target_key
@@ -80,12 +81,20 @@ def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
         # A test of a bisection brings the failure back on purpose.
         if _is_left_to_rollback(tx, patch) or (patch.parent_id and searches.is_search(tx, patch.parent_id)):
             continue
+        if any(one.kind == "rollback" for one in shutdowns(tx, patch, patch.finished_at or now)):
+            continue
         verdict, agent = patch_verdict.of(patch), agent_store.find(tx, patch.agent_id)
         done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or EPOCH) - TICK)
         if verdict.breakage and agent and capability.is_current(agent) and (agent.id, patch.target) not in done:
             issue = f"After {patch.id}: {verdict.as_text()}"
             request = replace(request_for(agent.id, patch.target, issue), priority="high")
             yield Trigger(FAILED_PATCH, patch.team_id, patch.id, request)
+
+
+def shutdowns(tx: Tx, order: StoredOrder, since: datetime) -> list[StoredOrder]:
+    """Return the tasks that may have shut the target of an order down after a time: rollbacks and reboots."""
+    found = investigation_store.shutdowns_since(tx, since, like=order)
+    return [one for one in found if status_update.place(tx, one) == status_update.place(tx, order)]
 
 
 def _is_left_to_rollback(tx: Tx, patch: StoredOrder) -> bool:

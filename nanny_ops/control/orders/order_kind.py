@@ -187,8 +187,9 @@ class OrderKind(Generic[Request, Result, Response]):
         """Return the fields of a result to store; ``succeeded`` is true for a good outcome. Raises ValidationFailed."""
         del succeeded
         found = {name: value for name, value in asdict(cast("Any", result)).items() if name not in COMMON}
-        if not found.get("kept_states"):  # only a rollback has any
-            found.pop("kept_states", None)
+        for name in ("kept_states", "way_out"):  # only a rollback has these
+            if not found.get(name):
+                found.pop(name, None)
         return found
 
     def on_result(self, tx: Tx, order: StoredOrder, result: Result, now: datetime) -> None:

@@ -15,6 +15,7 @@ from nanny_ops.protocol.text.plural import counted, noun_for
 _UPDATED_AFTER_ROLLBACK = "updated_after_rollback"
 #: The phrase for each end, the worst first. ``{}`` is a number with its noun, and ``{need}`` the verb for it.
 _PHRASES: dict[str, str] = {
+    "failed rollback": "rollback failed on {}",
     "broken after rollback": "{} rolled back and still {need} repair",
     "broken": "{} {need} repair",
     "unknown after rollback": "{} rolled back, health unknown",
@@ -46,7 +47,7 @@ def of(entries: Sequence[Entry], held: Collection[Version]) -> str:
         phrases.append(f"security updates pending on {_number(found)}")
     if not phrases and entries:
         phrases.append("nothing to install")
-    if held and not any(entry.was_rolled_back for entry in entries):
+    if held and not any(entry.was_rolled_back or entry.has_failed_rollback for entry in entries):
         phrases.append(f"{counted(len(held), 'update') if len(held) > 1 else held_text.describe(held)} held")
     return "; ".join(phrases)
 
@@ -64,6 +65,8 @@ def _ends(entries: Sequence[Entry]) -> Iterator[str]:
 
 def _end(entry: Entry) -> str:
     level, result = verdict_of(entry.target).level, entry.target.result
+    if entry.has_failed_rollback:
+        return "failed rollback"
     if entry.needs_repair or level in verdicts.DOWN:
         state = "unknown" if level == "unknown" else "broken"
         return f"{state} after rollback" if entry.was_rolled_back else state

@@ -382,6 +382,8 @@ def _overview(parts: _Parts, attention: int, *, is_running: bool) -> Iterator[st
         yield f"{counted(attention, 'item needs', 'items need')} attention."
     if undone:
         yield f"{'Rollbacks' if undone[1:] else 'A rollback'} discarded recent changes on {first_of(undone, NAMED)}."
+    if failed := first_of([entry.target.name for entry in entries if entry.has_failed_rollback], NAMED):
+        yield f"The rollback failed on {failed}, and may have discarded recent changes."
     if broken := [entry.target.name for entry in entries if entry.needs_repair]:
         yield f"To repair: {first_of(broken, NAMED)}."
     if parts.already_failed:

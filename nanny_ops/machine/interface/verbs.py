@@ -478,6 +478,8 @@ class JobResult:
     trial: KernelTrial | None = None
     #: The state that an ordered rollback has kept.
     kept_states: list[KeptState] = field(default_factory=list)
+    #: What to do for a guest that a failed rollback has left locked; a part of the reason.
+    way_out: str = ""
     #: The result for each snapshot that was to be removed.
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None

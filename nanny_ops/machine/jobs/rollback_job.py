@@ -103,8 +103,8 @@ class RollbackRun:
                     reason = f"{reason} {LOCKED_MEANWHILE}"
             elif isinstance(error, ProxmoxUnreachable):
                 outcome, reason = Outcome.BLOCKED, f"{reason} {UNCHANGED}"
-        kept = self.journal.facts.kept_states
-        return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP], pins=self._pins, kept_states=kept)
+        reason, kept, way_out = reason[:REASON_CAP], self.journal.facts.kept_states, self.journal.facts.way_out
+        return JobResult(outcome=outcome.value, reason=reason, pins=self._pins, kept_states=kept, way_out=way_out)
 
     def _execute(self, busy: str) -> tuple[Outcome, str]:
         if busy:
@@ -175,6 +175,7 @@ class RollbackRun:
                 raise
             return error.problem.outcome, f"{error.problem.reason} {UNCHANGED}"
         except RollbackInterrupted as error:
+            self.journal.note(way_out=error.way_out)
             return Outcome.ROLLBACK_FAILED, f"The rollback to {steps.name} failed: {error.message}"
         except ProxmoxError as error:
             if steps.has_task:

@@ -42,19 +42,17 @@ def settle(api: Api, root: RootApi, guest: Guest, name: str, failure: ProxmoxErr
         except MachineError as error:
             state = f"The {guest} is stopped and locked by this rollback, and its disk is unchanged. {error.message}"
             commands = f"'{guest.program} unlock {guest.vmid}' and '{guest.program} start {guest.vmid}'"
-            return RollbackInterrupted(f"{_sentence(failure)} {state} Run {commands}.", **failure.details)
+            return _interrupted(failure, state, f"Run {commands}.")
         state = "Its disk is unchanged, and the lock of this rollback was removed."
         return TaskFailed(f"{_sentence(failure)} {state}{_log(failure)}", **failure.details)
     state = f"The {guest} is stopped and locked by this rollback; its disks may be partly rolled back."
-    message = f"{_sentence(failure)} {state} {way_out(api, guest, name)}{_log(failure)}"
-    return RollbackInterrupted(message, **failure.details)
+    return _interrupted(failure, state, way_out(api, guest, name))
 
 
 def unseen(api: Api, guest: Guest, name: str, failure: ProxmoxError) -> RollbackInterrupted:
     """Return the error to report for a failed task whose guest could not be read afterwards."""
-    state = f"The state of the {guest} could not be read; this rollback may have left it stopped and locked. If so:"
-    message = f"{_sentence(failure)} {state} {way_out(api, guest, name)}{_log(failure)}"
-    return RollbackInterrupted(message, **failure.details)
+    state = f"The state of the {guest} could not be read; this rollback may have left it stopped and locked."
+    return _interrupted(failure, state, f"If the guest is locked: {way_out(api, guest, name)}")
 
 
 def way_out(api: Api, guest: Guest, name: str) -> str:
@@ -69,6 +67,11 @@ def way_out(api: Api, guest: Guest, name: str) -> str:
     program, vmid = guest.program, guest.vmid
     commands = f"'{program} unlock {vmid}', '{rollback_command(program, vmid, name)}' and '{program} start {vmid}'"
     return f"{first or 'Fix the error that the Proxmox VE task reported.'} Then run {commands}."
+
+
+def _interrupted(failure: ProxmoxError, state: str, steps: str) -> RollbackInterrupted:
+    message = f"{_sentence(failure)} {state} {steps}{_log(failure)}"
+    return RollbackInterrupted(message, way_out=steps[:4096], **failure.details)
 
 
 def _is_untouched(api: Api, guest: Guest, name: str, failure: ProxmoxError) -> bool:

@@ -223,6 +223,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     strays: list[str] = field(default_factory=list)
     #: What to do about the lock that the failed removal of a snapshot has left on the guest.
     lock_left: str = ""
+    #: What to do for a guest that its failed rollback has left locked.
+    way_out: str = ""
     #: The state on bind mounts and shares at its last comparison; None if the guest has none.
     outside_state: OutsideState | None = None
     #: As in ``PatchReport``.
@@ -456,5 +458,6 @@ ONLY_REPORTED = frozenset(
         "unproven",
         "unreadable",
         "updaters",
+        "way_out",
     }
 )

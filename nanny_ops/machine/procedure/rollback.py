@@ -158,6 +158,8 @@ def _restore_snapshot(context: JobContext, steps: GuestRollback, protection: Pro
         except ProxmoxError as error:
             # After ProxmoxGone, the next attempt finds out where the guest is.
             if context.pace.tick() >= until or not (may_pass(error) or isinstance(error, ProxmoxGone)):
+                if isinstance(error, RollbackInterrupted):
+                    context.remember(way_out=error.way_out)
                 raise StepFailed(Outcome.ROLLBACK_FAILED, _give_up(steps, error, ran=ran)) from error
             context.pace.sleep(PAUSE)
         else:

@@ -182,6 +182,7 @@ class Workflow:
             removed=facts.removed_snapshots,
             pins=facts.pins,
             lock_left=facts.lock_left,
+            way_out=facts.way_out,
             notes=[text[:4096] for text in list(dict.fromkeys([*notes.notes, *context.notes]))[:256]],
         )
         return reporting.with_downgrades(context, already_failed.added_to(context, report), _output(run_result))

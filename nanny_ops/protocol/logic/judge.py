@@ -117,6 +117,8 @@ class OrderFacts:
     trial: KernelTrial | None = None
     #: What it has kept before a downgrade or a rollback.
     kept_states: list[KeptState] = field(default_factory=list)
+    #: The part of its reason that says what to do for a guest that its failed rollback has left locked.
+    way_out: str = ""
 
     @classmethod
     def of(cls, order: OrderRow, report: Mapping[str, Any] | None = None) -> Self:
@@ -139,12 +141,17 @@ class OrderFacts:
             trial=KernelTrial(**result["trial"]) if result.get("trial") else None,
         )
         kept = [*facts.report.kept_states, *msgspec.convert(result.get("kept_states") or [], list[KeptState])]
-        return replace(facts, end=facts._name_end(order.kind, result), kept_states=list(dict.fromkeys(kept)))
+        end, way_out = facts._name_end(order.kind, result), facts.report.way_out or result.get("way_out", "")
+        return replace(facts, end=end, kept_states=list(dict.fromkeys(kept)), way_out=way_out)
 
     @property
     def has_repaired(self) -> bool:
         """Return whether its downgrades have ended a failure."""
         return self.end is StepEnd.DOWNGRADED or bool(self.report.mended_by())
+
+    def without_way_out(self, text: str) -> str:
+        """Return a text that quotes its reason, for a record that shows the way out as an action."""
+        return text.replace(f" {self.way_out}", "") if self.way_out else text
 
     def _name_end(self, kind: str, result: Mapping[str, Any]) -> StepEnd:
         if not self.began:
@@ -334,6 +341,9 @@ def _of_rollback(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason(Outcome.ROLLBACK_FAILED, failing[0].reason, (probe.name for probe in failing))
     elif unsure := [probe for probe in after if probe.healthy is None]:
         yield _reason("health_unknown", unsure[0].reason)
+    if (rollback := facts.rollback or patch).way_out:
+        yield _reason("way_out", rollback.way_out)
+    detail = rollback.without_way_out(detail)
     yield _reason(outcome if outcome in _ROLLBACKS else Outcome.ROLLED_BACK, detail)
 
 
@@ -641,5 +651,5 @@ def _reason(code: str, detail: str = "", names: Iterable[str] = ()) -> VerdictRe
     if code not in CODES:
         code, detail = Outcome.UNKNOWN, f"The result is '{code}'. {detail}"
     # The reason of a failed rollback has the commands that bring the guest back, and none may be cut.
-    kept = detail if code == Outcome.ROLLBACK_FAILED else detail[:MAX_DETAIL]
+    kept = detail if code in {Outcome.ROLLBACK_FAILED, "way_out"} else detail[:MAX_DETAIL]
     return VerdictReason(code=str(code), names=list(dict.fromkeys(names))[:MAX_NAMES], detail=kept.strip())

@@ -82,7 +82,8 @@ KINDS = {
     # From here to old_kernels, the keys are codes of the script's warnings.
     "release_blocked": Kind("pending", "{names} (apt cannot install all packages of this release yet)"),
     "major_version": Kind("note", "new major version: {names}"),
-    "overwritten": Kind("note", "local changes were overwritten (see /var/backups/nanny-overwritten): {names}"),
+    # Only the text of the warning says where the copies are, since a script before 0.10.0 made none.
+    "overwritten": Kind("note", "local changes were overwritten: {names}"),
     "not_saved": Kind("note", "the previous version was not saved for a downgrade: {names}"),
     "node_mismatch": Kind("note", "possibly too new for the node: {names}"),
     "driver_update": Kind("note", "new driver: {names}; after the node's next boot, GPU containers need that version"),

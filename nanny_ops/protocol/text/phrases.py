@@ -37,7 +37,7 @@ _OWN_WORDS = _COMMON_WORDS | frozenset(
     removed repair repaired repeat restart restored retried roll rollback rollbacks rolled run running scheduled
     search security see service services set sign since skip skipped snapshot some start stopped suspected suspended
     take test tested that then these to too unchanged undone unhealthy unknown unlock until update updated updates
-    upgrade use versions wait waiting when while without working you your
+    upgrade use versions volume wait waiting when while without working you your
     """.split()  # noqa: SIM905
 )
 

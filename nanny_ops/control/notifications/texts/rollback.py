@@ -32,7 +32,11 @@ def of_task(tx: Tx, order: StoredOrder, general: ResultRecord) -> ResultRecord:
     """Return the result of a rollback with its data loss; ``general`` has its reason, and the remedy for a failure."""
     if order.outcome in DOUBTFUL:
         headline = "rollback failed" if order.outcome == Outcome.ROLLBACK_FAILED else None
-        kept = data_loss.kept(OrderFacts.of(order).kept_states)
+        facts = OrderFacts.of(order)
+        kept = data_loss.kept(facts.kept_states)
+        if facts.way_out:
+            failure = phrases.value(facts.without_way_out(order.reason))
+            general = general.replacing(failure=failure, action=Advice.of(facts.way_out).as_value())
         return result_record.merged(general.replacing(headline, data_loss=data_loss.UNCERTAIN), kept)
     if order.outcome not in DONE:
         return general

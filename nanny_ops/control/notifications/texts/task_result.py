@@ -74,10 +74,10 @@ def of_patch_by_hand(tx: Tx, team_id: str, record: Record) -> Text:
     if len(results) == 1:
         return text.of_result(first.name, result, path)
     alike = [one.name for one, other in results if other.headline == result.headline]
-    others = [(one.name, bool(other.values("data_loss"))) for one, other in results if one.name not in alike]
+    others = [(one.name, _was_rolled_back(one, other)) for one, other in results if one.name not in alike]
     title = f"{join_names(alike)}: {result.headline}"
     for words, was_rolled_back in (("rolled back", True), ("also failed", False)):
-        if names := [name for name, has_data_loss in others if has_data_loss == was_rolled_back]:
+        if names := [name for name, was_undone in others if was_undone == was_rolled_back]:
             title += f"; {words}: {join_names(names)}"
     return Text(title, [], path, [Part(other, f"{one.name}: {other.headline}") for one, other in results])
 
@@ -139,6 +139,10 @@ def _of_details(tx: Tx, record: Record) -> ResultRecord:
         remedy = Advice.of(sentence).as_value().filled(values)
     loss = data_loss.describe([], 1, None) if outcome == Outcome.ROLLED_BACK else []
     return result_record.of(endings.headline(record), failure=reason, data_loss=loss, action=remedy)
+
+
+def _was_rolled_back(target: Target, result: ResultRecord) -> bool:
+    return bool(result.values("data_loss")) and not rollout_verdict.of(target).is_loss_uncertain
 
 
 def _is_problem(target: Target) -> bool:

@@ -93,6 +93,8 @@ class Entry:
     needs_repair: bool
     #: Whether this run rolled it back at least once, also if a later patch updated it.
     was_rolled_back: bool
+    #: Whether its only rollback has failed instead, and may have discarded changes.
+    has_failed_rollback: bool
 
     @property
     def needs_attention(self) -> bool:
@@ -194,7 +196,8 @@ def of_targets(
                 has_halted=target.name in causes and bool(end or troubles),
                 needs_repair=(key in held.damaged and verdict.level != "unknown")
                 or bool(end and end.has_lasting_failure),
-                was_rolled_back=_was_rolled_back(judged),
+                was_rolled_back=_was_rolled_back(judged) and not verdict_of(judged).is_loss_uncertain,
+                has_failed_rollback=verdict_of(judged).is_loss_uncertain,
             )
         )
     return entries

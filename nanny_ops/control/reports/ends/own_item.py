@@ -38,7 +38,7 @@ def _item(entry: Entry, *further: ResultRecord | None) -> ReportItem:
     parts = _parts(entry)
     headline = ", ".join(dict.fromkeys(part.status for part in parts if part.status))
     record = result_record.merged(*(part.record for part in parts), *further).replacing(headline)
-    if entry.was_rolled_back:
+    if entry.was_rolled_back or entry.has_failed_rollback:
         record = data_loss.with_action(record)
     tones = [part.tone for part in parts]
     tone = "bad" if "bad" in tones else "warn" if entry.needs_attention or entry.was_rolled_back else tones[0]

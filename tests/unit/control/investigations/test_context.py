@@ -33,6 +33,19 @@ async def test_only_relevant_changes_are_in_the_diagnosis(site: Site) -> None:
     assert "2026-01-30 02:00 UTC lxc/100: migrated from pve2 to pve1" in ended.resolution
 
 
+def test_a_patch_that_broke_its_guest_is_not_listed_as_ok(site: Site) -> None:
+    ends = [{"outcome": "ok", "verdict": level} for level in ("success", "degraded", "unknown")]
+    changes = [fleet_events.Change("patch.ended", "lxc/100", node="pve1", detail=detail) for detail in ends]
+    site.write(lambda tx: fleet_events.emit(tx, fleet_events.Place(TEAM, "c1", "c1", ""), changes, site.now))
+    order = site.transcript(site.place(vmid=100)).order
+    lines = site.write(lambda tx: context.recent_changes(tx, order, site.now))
+    assert [line.partition("lxc/100: ")[2] for line in lines] == [
+        "patch ended, health unknown",
+        "patch failed the health check",
+        "patch ok",
+    ]
+
+
 def test_facts_have_their_age(site: Site) -> None:
     operation = site.transcript(site.place(vmid=100)).order
     facts = site.write(lambda tx: context.system_context(tx, operation, site.now + timedelta(minutes=2)))["facts"]

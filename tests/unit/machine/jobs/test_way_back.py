@@ -166,7 +166,14 @@ def test_an_order_is_blocked_while_the_api_is_down(node: Node) -> None:
 @pytest.mark.parametrize("is_ordered", [False, True])
 def test_a_rollback_that_loses_the_volume_says_so_and_is_not_repeated(node: Node, is_ordered: bool) -> None:
     node.at("/rollback", lambda: node.pool.metadata.update(pve1=SHORT))
-    reason = node.order_rollback(ON_THIN).reason if is_ordered else failure_of(node.patch(ON_THIN))
+    if is_ordered:
+        result = node.order_rollback(ON_THIN)
+        reason, way_out = result.reason, result.way_out
+    else:
+        context = node.patch(ON_THIN)
+        reason, way_out = failure_of(context), context.journal.facts.way_out
+    assert f" {way_out}" in reason
+    assert ("lvcreate" in way_out, "'pct start 101'" in way_out, "Cannot create" in way_out) == (True, True, False)
     assert "Cannot create new thin volume" in reason
     assert "79.88% >= 75.00%" in reason
     assert f"'lvcreate -kn -n vm-101-disk-0 -s pve/snap_vm-101-disk-0_{THIN}'" in reason

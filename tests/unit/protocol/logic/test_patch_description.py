@@ -129,3 +129,12 @@ def test_release_upgrade_counts_its_packages() -> None:
 def test_failed_probe_is_neither_a_passed_nor_a_missing_health_check() -> None:
     report = PatchReport(probes=[ProbeResult(name="tcp", healthy=False)])
     assert patch_facts.of(report, changed=True, rebooted=False) == {"no_snapshot": []}
+
+
+@pytest.mark.parametrize("is_dry_run", [False, True])
+def test_only_the_script_says_whether_it_copies_overwritten_files(is_dry_run: bool) -> None:
+    text = "The update of shop overwrites what was changed on this system: /lib/shop.service."  # as in 0.9.0
+    report = replace(SAFE, cautions=[Caution(code="overwritten", subject="/lib/shop.service", text=text)])
+    assert list(record(replace(GOOD, report=report, is_dry_run=is_dry_run)).values("note")) == [text]
+    in_run_report = patch_facts.as_record(patch_facts.of(report, changed=True, rebooted=False))
+    assert list(in_run_report.values("note")) == ["local changes were overwritten: /lib/shop.service"]

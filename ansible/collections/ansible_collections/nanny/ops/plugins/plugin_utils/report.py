@@ -69,6 +69,7 @@ AGENT_FIELDS = {
     "clients": [],
     "end": "",
     "lock_left": "",
+    "way_out": "",
     "found": "",
     "left_in": "",
     "strays": [],
