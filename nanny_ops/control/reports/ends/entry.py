@@ -93,8 +93,11 @@ class Entry:
     needs_repair: bool
     #: Whether this run rolled it back at least once, also if a later patch updated it.
     was_rolled_back: bool
-    #: Whether its only rollback has failed instead, and may have discarded changes.
-    has_failed_rollback: bool
+
+    @property
+    def has_failed_rollback(self) -> bool:
+        """Return whether its only rollback has failed, and may have discarded changes."""
+        return verdict_of(self.target).is_loss_uncertain
 
     @property
     def needs_attention(self) -> bool:
@@ -197,7 +200,6 @@ def of_targets(
                 needs_repair=(key in held.damaged and verdict.level != "unknown")
                 or bool(end and end.has_lasting_failure),
                 was_rolled_back=_was_rolled_back(judged) and not verdict_of(judged).is_loss_uncertain,
-                has_failed_rollback=verdict_of(judged).is_loss_uncertain,
             )
         )
     return entries
