@@ -20,7 +20,7 @@ from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN
 from nanny_ops.protocol.result_record import ResultRecord
-from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.search import Proof, SearchRecord
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
@@ -154,15 +154,15 @@ def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
 
 
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
-    """Return whether a patch is part of work whose later runs go on by themselves after a failure."""
-    terms = _terms_of(tx, patch)
-    return terms is not None and terms.is_unattended
+    """Return whether a patch is part of work that goes on by itself after a failure.
 
-
-def _terms_of(tx: Tx, patch: StoredOrder) -> RolloutTerms | None:
-    """Return the terms of the rollout that has placed a patch, if one has."""
+    No further run follows a run that was started by hand.
+    """
     parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
-    return parent.request_as(RolloutTerms) if parent is not None and parent.kind == "rollout" else None
+    if parent is None or parent.kind != "rollout":
+        return False
+    request = parent.request_as(RolloutRequest)
+    return request.is_unattended or (request.continues and parent.status in OPEN)
 
 
 def in_command(tx: Tx, patch: StoredOrder) -> str:

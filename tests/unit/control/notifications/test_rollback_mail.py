@@ -3,9 +3,12 @@
 from dataclasses import replace
 
 import pytest
+from sqlalchemy import text
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.investigations import trigger
-from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import order_kind, order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.order import OrderResult
 from nanny_ops.protocol.patch import ResultMetadata
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -71,6 +74,22 @@ def test_a_replaced_version_is_not_listed_as_held(site: Site) -> None:
         body = last(site, fleet, kind)["body"]
         assert value(body, "Held") == "cart 3, until a newer version is available"
         assert value(body, "Planned").startswith("the next run installs")
+
+
+@pytest.mark.parametrize("by_hand", [False, True])
+def test_no_next_run_is_promised_after_a_run_by_hand(site: Site, by_hand: bool) -> None:
+    fleet = make(site).without_downgrades()
+    fleet.publish("libssl3")
+    fleet.publish("cart", breaks=("shop",))
+    fleet.start(select={"names": ["shop"]}, after_failure="continue", by_hand=by_hand)
+    fleet.run(600)
+
+    def shown(tx: Tx) -> str:
+        key = tx.connection.scalar(text("SELECT id FROM operations WHERE outcome = 'rolled_back'"))
+        return str(order_kind.find("patch").to_detail(tx, order_store.find(tx, key), fleet.now))
+
+    said = site.database.read_now(shown)
+    assert ("the next run installs" in said, "--exclude cart" in said) == (not by_hand, by_hand)
 
 
 def test_a_failed_rollback_claims_no_data_loss_and_has_its_commands_as_an_action(site: Site) -> None:
