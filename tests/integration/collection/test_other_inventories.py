@@ -42,6 +42,7 @@ def guests(server: Server, admin: httpx.Client) -> None:
     """
     rows = [
         {**LXC, "name": name, "vmid": vmid, "lxc_id": f"lxc/{vmid}", "node": "pve1"}
+        | {"rootfs": f"local-lvm:vm-{vmid}-disk-0,size=8G"}
         for vmid, name in ((101, "web1"), (102, "db1"), (103, "app"), (104, "zoo"), (903, "app"))
     ]
     rows[3]["status"] = "stopped"

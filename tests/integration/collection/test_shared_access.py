@@ -212,7 +212,7 @@ def test_a_join_removes_former_tokens_after_the_restart_and_the_running_jobs(
     for name in ("_policy", "_settings"):
         monkeypatch.setattr(join.Joining, name, lambda *_, **__: ())
     options = argparse.Namespace(package="", rehearsals=False)
-    steps = join.Joining(Mock(), Mock(), options, cluster.read(Pvesh())).plan(None, strict=False)
+    steps = join.Joining(Mock(), Mock(), options, cluster.read(Pvesh())).plan(None)
     first = next(index for index, one in enumerate(steps) if one.text.startswith("Delete"))
     assert [one.make for one in steps[first - 2 : first]] == [installation.start, installation.wait_for_jobs]
 
