@@ -75,6 +75,8 @@ def works_again(plane: Shell, mailbox: Mailbox) -> None:
     mailbox.mails.clear()
     plane("nanny-ops notification test me")
     assert mailbox.mails
+    assert "All changes are paused" in plane(f"! nanny-ops patch {GUEST} --yes 2>&1")
+    plane("nanny-ops resume")
     plane(f"nanny-ops patch {GUEST} --yes")
     plane("nanny-ops-admin audit verify; nanny-ops-admin db backup")
     assert plane("find /var/lib/nanny-ops ! -user nanny-ops") == ""
