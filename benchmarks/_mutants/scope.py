@@ -41,4 +41,5 @@ def _defined(tree: Path, path: str) -> set[str]:
     file = tree / "nanny_ops" / path
     if not file.exists():
         return set()
-    return {node.name for node in ast.walk(ast.parse(file.read_text())) if isinstance(node, ast.FunctionDef)}
+    nodes = ast.walk(ast.parse(file.read_text()))
+    return {node.name for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
