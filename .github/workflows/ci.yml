@@ -77,6 +77,7 @@ jobs:
           - debian-13
           - apt
           - assistant
+          - interfaces
           - api
           - storages
           - vm-kernel

@@ -134,10 +134,15 @@ SHARDS = (
         processes=2,
     ),
     Shard(
+        "interfaces",
+        files=("tests/unit/cli/", "tests/unit/control/console/", "tests/unit/control/notifications/"),
+        processes=2,
+    ),
+    Shard(
         "api",
         files=(
             *_tests("integration/control", "openapi", "playbook_api", "playbook_planes", "playbook_supervisor"),
-            *_tests("integration/control", "nginx", "legacy_api"),
+            *_tests("integration/control", "nginx", "legacy_api", "rights_api"),
             *_tests("e2e", "generated_client"),
         ),
     ),
@@ -168,7 +173,7 @@ SHARDS = (
             *_tests("integration", "guest_reboot", "proxmox_orders", "collector", "selected_guests"),
             *_tests("unit/control/maintenance", "own_snapshots"),
             *_tests("unit/control/rollouts", "replacements"),
-            *_tests("unit/control/schedules", "year", "incomplete"),
+            "tests/unit/control/schedules/",
         ),
     ),
 )
