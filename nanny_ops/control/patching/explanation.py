@@ -46,8 +46,9 @@ def find(tx: Tx, order_id: str) -> Explanation | None:
 
 
 def of(tx: Tx, patch: StoredOrder) -> Explanation | None:
-    """Return what is shown with a patch; one that has succeeded after a search on clones has that of the failed one."""
-    first = patch.request_as(PatchSpec).follows if patch.outcome in GOOD else ""
+    """Return what is shown with a patch; one that undoes a failed patch, or has succeeded after it, has that one's."""
+    spec = patch.request_as(PatchSpec)
+    first = spec.undo.patch_id if spec.undo else spec.follows if patch.outcome in GOOD else ""
     return find(tx, first or patch.id)
 
 

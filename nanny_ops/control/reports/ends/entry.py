@@ -350,7 +350,8 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
         record = record.adding(pending=patch_details.undone_fixes(item.security))
     if item.order_id in proposed:
         record = record.adding(action=Advice.of("to hold the suspected update, see ", Action.LIST_PROPOSED_HOLDS()))
-    return item_of(item, record.adding(note=explanation.lines(tx, item.order_id)))
+    opinion = explanation.of(tx, patch) if patch is not None and patch.kind == "patch" else None
+    return item_of(item, record.adding(note=opinion.lines() if opinion else None))
 
 
 def _warnings(item: ReportTarget, chosen: HeldNames, days: int, held: Collection[str]) -> Iterator[ReportItem]:
