@@ -16,7 +16,7 @@ def test_health_has_each_constructed_fault_and_no_other(known: Site) -> None:
     known.database.write_now(lambda tx: tracking.record(tx, TEAM, sightings, known.now))
     checks = ", ".join(sorted({row["check"] for row in known.call("fleet_health").rows}))
     assert checks == (
-        "agents, backups, ceph, certificates, disks, findings, reboots, replication, security updates, services, "
+        "backups, ceph, certificates, disks, findings, reboots, replication, security updates, services, "
         "state, storage, updates"
     )
     web1 = known.call("fleet_health", targets=["web1"])
