@@ -13,7 +13,8 @@ from nanny_ops.lab.demo import demo, demo_night, demo_tour
 from nanny_ops.lab.demo.stage import EMAIL, Stage
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.mounts import remove_tree
-from tests.support import browser, console_demo
+from tests.support import browser, console, console_demo
+from tests.support.waiting import until
 
 IMAGES = Path(__file__).parent.parent / "docs" / "images"
 
@@ -34,7 +35,7 @@ def main() -> int:
                 page.request.post("/console/sign-in", form={"email": EMAIL, "password": stage.password})
                 _morning(page, stage)
                 console_demo.plan_rollout(stage)
-                _work(page)
+                _work(page, stage)
     except NannyError as error:
         sys.exit(f"screenshots: {error}")
     finally:
@@ -59,20 +60,27 @@ def _morning(page: Page, stage: Stage) -> None:
     page.emulate_media(color_scheme="light")
 
 
-def _work(page: Page) -> None:
+def _work(page: Page, stage: Stage) -> None:
     _press(page, "Guests", "web1", "Investigate")
     _save(page, "investigation", "#cause-1")
     _press(page, "Guests")
     page.get_by_label("Select web1").check()
     _press(page, "Dry run for selected")
     _save(page, "dry-run", "#apply")
+    earlier = _patches_of_web1(stage)
     _press(page, "Patch as shown")
-    page.locator("#packages").wait_for()
-    _save(page, "order")
+    console.confirm(page)
+    (patch,) = until(lambda: _patches_of_web1(stage) - earlier, "the patch of web1")
+    page.goto(f"/console/orders/{patch}")
+    _save(page, "order", "#order-status:has-text('completed')")
     _press(page, "Overview", "Rollout security-updates is awaiting approval", "Review plan", "Approve this plan")
     if page.get_by_role("button", name="Approve this plan").count():  # the patch above has changed the plan
         _press(page, "Approve this plan")
     _save(page, "rollout", "#rollout-state:has-text('baking')")
+
+
+def _patches_of_web1(stage: Stage) -> set[str]:
+    return {one["id"] for one in stage.http.get("/api/patches", params={"mode": "apply", "vmid": 101}).json()["items"]}
 
 
 def _press(page: Page, *names: str) -> None:
