@@ -105,10 +105,12 @@ class RealWeek(Week):
         return [{"name": name, "version": "100"} for name in UPDATES]
 
 
-def the_patch_passes_and_lists_the_users_of_its_updates(week: RealWeek) -> None:
+def the_patch_ends_and_lists_the_users_of_its_updates(week: RealWeek) -> None:
     week.guest.sh(DAY)
     report = week.run_patch(week.install)
-    assert report.watch.result == "healthy"
+    # The health check requests the frequent paths, and so sees one of the failures at once.
+    failure = "page http://127.0.0.1/notes/ gave status 200 and now gives status 500."
+    assert (report.watch.result, report.watch.reason) == ("degraded", failure)
     used = {one.service: (one.is_job, one.packages) for one in report.service_updates}
     assert used[JOB] == (True, ["jq"])
     assert used["cron:/usr/local/bin/report"] == (True, ["python3-yaml"])
@@ -167,7 +169,7 @@ def test_regressions_are_found_by_day_and_end_with_their_repair(
         monkeypatch.setattr(stops, "STARTUP", 1)
         monkeypatch.setattr(tracking, "MAX_SEARCHES", 30)  # its troubles all come at once
         week = RealWeek(tmp_path / "node", guest)
-        the_patch_passes_and_lists_the_users_of_its_updates(week)
+        the_patch_ends_and_lists_the_users_of_its_updates(week)
         a_service_that_the_admin_has_stopped_is_no_regression(week)
         only_a_file_that_cannot_be_loaded_is_a_cause_although_the_old_logs_are_gone(week)
         everyday_troubles_are_reported_with_their_errors(week)

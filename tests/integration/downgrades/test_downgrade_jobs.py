@@ -127,7 +127,8 @@ def both_rounds_repair_the_guest_and_a_search_can_follow(node: Node) -> None:
         ("python3-till", "downgraded"),
     ]
     remedies = result.report.remedies
-    assert (remedies.last, remedies.migration, remedies.compared_files, remedies.smaller_files) == ("bisect", "", 1, [])
+    # The sales, and the four files of the guest's own repository in /srv/updates.
+    assert (remedies.last, remedies.migration, remedies.compared_files, remedies.smaller_files) == ("bisect", "", 5, [])
     assert [(one.before, one.method) for one in result.report.kept_states] == [("downgrade", "snapshot")]
     assert node.guest.sh("cat /srv/shop/sales").split()[:3] == ["format", "1", "sold"]
     step(node, restore="shop")
