@@ -46,7 +46,10 @@ def find(tx: Tx, order_id: str) -> Explanation | None:
 
 
 def of(tx: Tx, patch: StoredOrder) -> Explanation | None:
-    """Return what is shown with a patch; one that undoes a failed patch, or has succeeded after it, has that one's."""
+    """Return the explanation to show with a task.
+
+    A task that undoes a failed patch, or that has succeeded after that patch, shows the explanation of the patch.
+    """
     spec = patch.request_as(PatchSpec)
     first = spec.undo.patch_id if spec.undo else spec.follows if patch.outcome in GOOD else ""
     return find(tx, first or patch.id)

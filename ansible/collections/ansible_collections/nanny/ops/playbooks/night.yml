@@ -1,7 +1,8 @@
 ---
 # Patches all guests, a canary first. Each guest gets a snapshot or backup, a reboot if required, and a health check.
-# A guest that fails the health check is repaired. The play prints the run report, and fails if the report needs
-# attention. The playbook needs the token file of nanny.ops.site, or NANNY_URL, NANNY_TOKEN and, with a private CA,
+# After a failed health check, the updates are downgraded; a rollback is the last resort.
+# The play prints the run report, and fails if the report needs attention.
+# The playbook needs the token file of nanny.ops.site, or NANNY_URL, NANNY_TOKEN and, with a private CA,
 # NANNY_CA_FILE.
 #
 #   ansible-playbook nanny.ops.night [--check] [-e night_guests=web1,102] [-e night_tags=web]
