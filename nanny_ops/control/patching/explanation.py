@@ -55,7 +55,7 @@ def of(tx: Tx, patch: StoredOrder) -> Explanation | None:
     return find(tx, first or patch.id)
 
 
-def lines(tx: Tx, order_id: str) -> list[str]:
-    """Return the lines of a patch's explanation; none if it has none."""
-    found = find(tx, order_id)
+def lines(tx: Tx, patch: StoredOrder) -> list[str]:
+    """Return the lines of the explanation to show with a task, or an empty list."""
+    found = of(tx, patch)
     return found.lines() if found else []

@@ -36,6 +36,6 @@ def items(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
             status = verdict.reasons[0].entry.words
         guest = status_update.guest_in_command(tx, order)
         actions = verdict.actions(order.target, order.id, is_upgrade=True, guest=guest)
-        record = verdict.record().replacing(status).adding(note=explanation.lines(tx, order.id), action=actions)
+        record = verdict.record().replacing(status).adding(note=explanation.lines(tx, order), action=actions)
         name = report_store.guest_of(tx, order.id) or order.target
         yield ReportItem(name=name, tone=verdict.tone, path=f"/console/orders/{order.id}").with_record(record)

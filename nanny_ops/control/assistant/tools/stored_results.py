@@ -52,7 +52,7 @@ def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
         order = order_store.find(view.tx, row.id)
         if order and (verdict := _final(view, order, patch_verdict.read(row.verdict))).reason(*_UNDONE):
             record = patch_details.of(view.tx, order, verdict).as_record().only(*MAIN_FIELDS, "planned")
-            found[target] = order, "\n".join([*record_text.labelled(record), *explanation.lines(view.tx, order.id)])
+            found[target] = order, "\n".join([*record_text.labelled(record), *explanation.lines(view.tx, order)])
     if not found:
         searched = f" among the fleet's newest {SEARCHED} patches" if len(orders) == SEARCHED else ""
         summary = f"No stored patch of {listed(targets)} was rolled back{searched}."

@@ -55,7 +55,7 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     record = details_of_tries(tx, tries, lacks_fixes=bool(fixes)).as_record()
     record = record.replacing(installed=_installed(target, tries)).adding(
         pending=f"security updates: {join_names(fixes)}" if fixes else None,
-        note=explanation.lines(tx, tries.patch.id),
+        note=explanation.lines(tx, tries.patch),
     )
     today = condition.of(tries.history)
     headline = search_result.headline(tries.record)

@@ -350,8 +350,9 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
         record = record.adding(pending=patch_details.undone_fixes(item.security))
     if item.order_id in proposed:
         record = record.adding(action=Advice.of("to hold the suspected update, see ", Action.LIST_PROPOSED_HOLDS()))
-    opinion = explanation.of(tx, patch) if patch is not None and patch.kind == "patch" else None
-    return item_of(item, record.adding(note=opinion.lines() if opinion else None))
+    if patch is not None and patch.kind == "patch":
+        record = record.adding(note=explanation.lines(tx, patch))
+    return item_of(item, record)
 
 
 def _warnings(item: ReportTarget, chosen: HeldNames, days: int, held: Collection[str]) -> Iterator[ReportItem]:

@@ -13,6 +13,9 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.patching import patch_view
+from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.assistant.target_filter import Filter
+from nanny_ops.control.assistant.tools.stored_results import rollback_cause
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.investigations import context, explainer, rollback_evidence
 from nanny_ops.control.investigations import store as investigation_store
@@ -93,8 +96,8 @@ class Night:
         return self.fleet.database.read_now(lambda tx: rollback_evidence.undone_since(tx, since))[0].patch
 
     def lines(self) -> list[str]:
-        key = self.patch().id
-        return self.fleet.database.read_now(lambda tx: explanation.lines(tx, key))
+        patch = self.patch()
+        return self.fleet.database.read_now(lambda tx: explanation.lines(tx, patch))
 
     def report(self) -> str:
         key, now = self.patch().parent_id, self.fleet.now
@@ -274,6 +277,9 @@ async def test_a_rollback_after_the_reboot_is_explained(database: Database, now:
     await night.explainer(model).round()
     assert "after the reboot" in sent_to(model)
     assert LINES[1] in night.report()
+    asked = Filter(targets=["db"])
+    told = database.read_now(lambda tx: rollback_cause(FleetView(tx, PERSON, night.settings, fleet.now), asked))
+    assert LINES[1] in told.summary
 
 
 async def test_a_release_upgrade_is_explained_on_its_page_and_in_the_next_report(
