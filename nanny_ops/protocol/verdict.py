@@ -140,7 +140,7 @@ UPGRADE_REMEDIES: dict[str, Advice] = {
 CODES: dict[str, Code] = _OF_OUTCOMES | {
     "rollback_failed": _code(
         "degraded",
-        "unhealthy after a rollback",
+        "not repaired by a rollback",
         "status",
         "needs repair: the rollback did not restore a healthy state",
         "repair the guest now",
