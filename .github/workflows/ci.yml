@@ -78,6 +78,8 @@ jobs:
           - apt
           - assistant
           - interfaces
+          - fleet
+          - simulator
           - api
           - storages
           - vm-kernel

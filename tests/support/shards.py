@@ -25,6 +25,10 @@ def _tests(folder: str, *names: str) -> tuple[str, ...]:
     return tuple(f"tests/{folder}/test_{name}.py" for name in names)
 
 
+def _folders(parent: str, *names: str) -> tuple[str, ...]:
+    return tuple(f"tests/{parent}/{name}/" for name in names)
+
+
 SHARDS = (
     Shard("agent-upgrade", commands=("molecule upgrade_from_previous",)),
     Shard("servers", files=_tests("machines", "real_servers", "php_update", "stale_code"), processes=1),
@@ -128,7 +132,7 @@ SHARDS = (
     Shard(
         "assistant",
         files=(
-            *(f"tests/unit/control/{name}/" for name in ("assistant", "chat", "documents", "investigations", "llm")),
+            *_folders("unit/control", "assistant", "chat", "documents", "investigations", "llm"),
             "tests/unit/diagnosis/",
         ),
         processes=2,
@@ -138,6 +142,16 @@ SHARDS = (
         files=("tests/unit/cli/", "tests/unit/control/console/", "tests/unit/control/notifications/"),
         processes=2,
     ),
+    Shard(
+        "fleet",
+        files=(
+            *_folders("unit/control", "activity", "advisories", "applications", "fleet", "guest_state", "installation"),
+            *_folders("unit/control", "losses", "maintenance", "observation", "release_upgrades", "update_status"),
+            *_folders("unit/control", "updaters"),
+        ),
+        processes=2,
+    ),
+    Shard("simulator", files=("tests/integration/conformance/", *_tests("e2e", "demo")), processes=2),
     Shard(
         "api",
         files=(

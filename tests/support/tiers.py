@@ -62,6 +62,9 @@ PROMISES = {
     "a patch without any option leaves a working guest": (
         "tests/e2e/test_entry_points.py::test_a_harmful_update_without_any_option_leaves_a_working_guest[command]"
     ),
+    "the demo tells its story": (
+        "tests/e2e/test_demo.py::test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_commands"
+    ),
     "a guest is patched in the console": "tests/e2e/test_console.py::test_review_a_dry_run_and_watch_the_patch",
 }
 #: The patch and the rollback of a real container that ``./run test`` has as root.
