@@ -4,7 +4,7 @@
 # nanny-ops: inventory
 #
 # A script provides list_inventory, which prints a line for each package with these fields, separated by tabs: name,
-# version, architecture, source name, source version, module stream, origin.
+# version, architecture, source name, source version, module stream, origin. It is false if the list is incomplete.
 
 # Whether the code of every process can be read. One that has ended, or is in a nested container, does not count.
 processes_readable() {
@@ -20,11 +20,12 @@ processes_readable() {
 # The option's value is the SHA-256 of the list that the control plane has; an equal list is not printed again.
 report_inventory() { # package manager, architecture
     [ -n "$known_inventory" ] || return 0
-    list_inventory 2>"$work/inventory-errors" | awk -F '\t' '$1 != "" && $2 != "" {
+    (list_inventory) >"$work/inventory-rows" 2>"$work/inventory-errors" || : >"$work/inventory-rows"
+    awk -F '\t' '$1 != "" && $2 != "" {
         if ($4 == $1) $4 = ""
         if ($5 "" == $2 "") $5 = ""
         for (i = 3; i <= 6; i++) if ($i == "") $i = "-"
-        print $1, $2, $3, $4, $5, $6, substr($7, 1, 200) }' | sort -u >"$work/inventory"
+        print $1, $2, $3, $4, $5, $6, substr($7, 1, 200) }' "$work/inventory-rows" | sort -u >"$work/inventory"
     if [ ! -s "$work/inventory" ]; then
         note warning text "the installed packages cannot be listed: $(head -n 1 "$work/inventory-errors")"
         return 0

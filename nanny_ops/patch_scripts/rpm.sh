@@ -11,11 +11,12 @@ installed() {
 list_inventory() {
     fields="${rpm_format%??}\\t%{SOURCERPM}\\t%{VENDOR}"
     if rpm --querytags | grep -q -x MODULARITYLABEL; then fields="$fields\\t%{MODULARITYLABEL}"; fi
-    rpm -qa --qf "$fields\\n" | awk -F '\t' -v OFS='\t' '$1 != "gpg-pubkey" {
+    rpm -qa --qf "$fields\\n" >"$work/inventory-query" || return
+    awk -F '\t' -v OFS='\t' '$1 != "gpg-pubkey" {
         for (i = 3; i <= 6; i++) if ($i == "(none)") $i = ""
         sub(/^0:/, "", $2); epoch = substr($2, 1, index($2, ":")); source = version = ""
         if (sub(/\.(no)?src\.rpm$/, "", $4) && match($4, /-[^-]+-[^-]+$/)) { source = substr($4, 1, RSTART - 1); version = epoch substr($4, RSTART + 1) }
-        print $1, $2, $3, source, version, (split($6, label, ":") > 1 ? label[1] ":" label[2] : ""), $5 }'
+        print $1, $2, $3, source, version, (split($6, label, ":") > 1 ? label[1] ":" label[2] : ""), $5 }' "$work/inventory-query"
 }
 package_files() {
     { rpm -qa --qf '[%{=NAME}\t%{FILENAMES}\n]' || mark_code_unread; } | grep -F -f "$work/stems"

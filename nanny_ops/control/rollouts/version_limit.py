@@ -218,6 +218,8 @@ def _of_canaries(run: Run, target: Target, found: Installed | None, pending: Seq
     new = {*chosen, *tested.added} - {package.name for package in packages}
     versions: set[str] = set()
     untested = {package.name for package in packages if not tested.has(package)}
+    # The list of packages is outdated if the last checks could not read it.
+    untested |= {name for name, row in chosen.items() if row.installed and name not in tested.samples}
     for package in filter(tested.has, [*packages, *(InstalledPackage(name, "") for name in new)]):
         offer = offers.get(package.name) if offers else None
         if offer and not tested.speaks_for(package, offer):

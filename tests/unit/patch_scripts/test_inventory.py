@@ -1,4 +1,4 @@
-"""Whether a script says that it could read all processes."""
+"""A script says whether it could read all processes, and reports no incomplete list of packages."""
 
 from pathlib import Path
 
@@ -23,3 +23,16 @@ def test_one_unreadable_service_makes_the_processes_unread(awk: Path, tmp_path: 
     others = 'list_inventory() { printf "tar\\t1\\n"; }; release() { :; }; in_container() { :; }; note() { echo "$@"; }'
     text = f'root=$work known_inventory=none awk_text="function text(s) {{ return s }}"; {others}; report_inventory a b'
     assert call(awk, ("inventory",), text, tmp_path)[-1].endswith(f"processes_read: {read}")
+
+
+@pytest.mark.parametrize(("part", "program"), [("apt_inventory", "dpkg-query"), ("rpm", "rpm")])
+@pytest.mark.parametrize("code", [0, 2])
+def test_a_list_that_breaks_off_is_not_reported(awk: Path, tmp_path: Path, part: str, program: str, code: int) -> None:
+    """dpkg-query stops with the exit code 2 at the first package whose source has an invalid version."""
+    (tmp_path / program).write_text(f"#!/bin/sh\nprintf 'bash\\t5\\tall\\n'\necho damaged >&2\nexit {code}\n")
+    (tmp_path / program).chmod(0o755)
+    others = 'policies() { :; }; origins() { :; }; release() { :; }; in_container() { :; }; note() { echo "$@"; }'
+    variables = 'PATH=$work:$PATH root=$work native=amd64 known_inventory=none awk_text="function text(s) { return s }"'
+    notes = call(awk, ("inventory", part), f"{variables}; {others}; report_inventory a b", tmp_path)
+    assert notes[-1].startswith("warning text the installed packages cannot be listed" if code else "inventory digest")
+    assert any("bash" in line for line in notes) == (code == 0)
