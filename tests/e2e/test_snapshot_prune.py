@@ -197,7 +197,7 @@ def test_prune_command_suggested_by_a_maintenance_plan_removes_the_snapshot(site
     name = ours(site)[-1]
     disk = DrainDisk(volume="thin:disk", storage="thin", size=1, shared=False, snapshots=[name])
     guest = DrainGuest(vmid=site.post.vmid, kind="lxc", node=socket.gethostname(), running=True, disks=[disk])
-    _, remedy = obstacle(guest, MaintenanceOptions(), standalone=False)
+    remedy = obstacle(guest, MaintenanceOptions(), standalone=False).removal
     code, said = typed(site, *remedy.split("'")[1].split()[2:])
     assert code == 0, said
     assert name not in ours(site), said
