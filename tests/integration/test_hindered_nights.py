@@ -62,6 +62,6 @@ def test_the_judge_sees_half_a_release(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_the_judge_sees_a_refused_package_that_the_report_omits(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(report_summary, "attention", lambda *_entries: [])
+    monkeypatch.setattr(report_summary, "attention", lambda *_entries, **_options: [])
     night = played(replace(hindered("wiki", Hindrance.HOOK), guests=("wiki",)))
     assert verdicts(night) == {("wiki", Verdict.LACK_UNTOLD)}

@@ -63,8 +63,9 @@ def test_a_client_is_reconnected_although_its_server_lacks_a_function_after_the_
 @pytest.mark.parametrize("harm", [Harm.SERVICE_FAILS, Harm.DPKG_STOPS])
 def test_a_guest_that_also_loses_a_function_by_itself_gets_its_innocent_updates(harm: Harm) -> None:
     night = played(alone(harm, Trait.LOSES_PORT))
-    assert (night.pending["wiki"], night.findings) == (["wiki-server"], [])
-    assert sum("is rolled back to" in line for line in night.story) <= 1
+    # No downgrade brings that function back, so the last resort follows.
+    assert (night.pending["wiki"], verdicts(night)) == (["wiki-server"], {("wiki", Verdict.WRITES_KEPT)})
+    assert sum("is rolled back to" in line for line in night.story) == 1
 
 
 @pytest.mark.repeat
