@@ -21,5 +21,5 @@ minor_changes:
   - agent, agent_info - with both ``agent_id`` and ``hostname``, the module checks that they name the same agent.
 security_fixes:
   - Without an agent ID in the inventory, a node could name another node's agent, and have it revoked or obtain its
-    token. The reported ID must now belong to the only agent with the host's name. Set ``nanny_agent_id`` for a host
-    that has another name in the inventory.
+    token. The reported ID must now belong to the only agent with the host's name or address. Set ``nanny_agent_id``
+    for a host that has another name in the inventory.

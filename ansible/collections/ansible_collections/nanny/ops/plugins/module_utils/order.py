@@ -35,25 +35,26 @@ def agent_of(plane, agent_id, hostname):
 def claimed_agent(plane, agent_id, host):
     """Return the agent whose ID a host has reported as its own. Raises ControlPlaneError if it may be another's.
 
-    The host cannot change the names of other agents, so the ID is accepted only if no other agent has the host's name.
+    ``host`` is a name or an address. The host cannot change those of other agents, so the ID is accepted only if no
+    other agent has that name or address.
     """
     agent = plane.ask("agent", agent_id=agent_id)
     advice = "Check the ID with 'nanny-ops agent list', and set it as the host's nanny_agent_id in the inventory."
-    if not _is_named(agent, host):
+    if not _is_on(agent, host):
         raise ControlPlaneError(
             "The agent %s is on '%s', not on '%s'. %s" % (agent_id, agent["hostname"], host, advice)
         )
     if agent["status"] != "revoked":
-        named = [row for row in plane.every("agents") if row["status"] != "revoked" and _is_named(row, host)]
+        named = [row for row in plane.every("agents") if row["status"] != "revoked" and _is_on(row, host)]
         if len(named) > 1:
             raise ControlPlaneError("Several agents are on hosts named '%s'. %s" % (host, advice))
     return agent
 
 
-def _is_named(agent, host):
-    """Return whether an agent has a host name; a name without a domain matches that name in any domain."""
+def _is_on(agent, host):
+    """Return whether an agent has an address or a host name; a name without a domain matches in any domain."""
     one, other = agent["hostname"].lower(), host.lower()
-    return one == other or one == other.partition(".")[0] or other == one.partition(".")[0]
+    return other in (one, one.partition(".")[0], *agent["all_ips"]) or one == other.partition(".")[0]
 
 
 def target_of(plane, options):

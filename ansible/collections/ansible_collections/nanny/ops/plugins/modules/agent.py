@@ -26,8 +26,8 @@ options:
   hostname:
     description:
       - Host name of the agent. It must match only one agent that is not revoked.
-      - With O(agent_id), the module fails unless that agent is the only one with this name. A name without a domain
-        then matches in any domain.
+      - With O(agent_id), the module fails unless that agent is the only one with this name or IP address. A name
+        without a domain then matches in any domain.
     type: str
   state:
     description:

@@ -24,8 +24,8 @@ options:
   hostname:
     description:
       - Only agents with this host name.
-      - With O(agent_id), the module fails unless that agent is the only one with this name. A name without a domain
-        then matches in any domain.
+      - With O(agent_id), the module fails unless that agent is the only one with this name or IP address. A name
+        without a domain then matches in any domain.
     type: str
 """
 
