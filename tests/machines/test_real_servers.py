@@ -161,7 +161,8 @@ def test_each_server_is_asked_in_its_protocol_and_nothing_is_found(guest: Server
 
 
 def test_asking_sends_no_mail_writes_nothing_and_is_not_repeated(guest: ServerGuest) -> None:
-    count = "journalctl --sync; journalctl -u ssh -o cat | grep -c preauth"
+    # A line has no unit if its process has ended before the journal reads it.
+    count = "journalctl --sync; journalctl -t sshd -o cat | grep -c preauth"
     course, before = guest.baseline(), int(guest.sh(count))
     for _ in range(3):
         guest.findings(course)
