@@ -1,5 +1,6 @@
 ---
-# A machine could report another agent's ID, so an ID that is not from the inventory must match the host's name or address.
+# A machine could report another agent's ID, so an ID that is not from the inventory must match the host's name or
+# address.
 - name: Revoke the identity
   nanny.ops.agent:
     url: "{{ agent_operator_url }}"
