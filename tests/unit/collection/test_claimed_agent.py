@@ -1,4 +1,4 @@
-"""An agent ID that a host reports counts only if the control plane knows that agent by the host's name."""
+"""An agent ID that a host reports counts only if the control plane knows that agent by its name or address."""
 
 from unittest.mock import Mock
 
@@ -10,21 +10,38 @@ from ansible_collections.nanny.ops.plugins.module_utils.order import agent_of
 from tests.unit.collection.test_agent_role import FLEET, TASKS, evaluated
 
 NAMES = {"a": "pve1.example.com", "b": "pve2", "c": "pve3.east", "d": "pve3.west", "old": "pve2"}
+ADDRESSES = {"a": ["192.0.2.1", "2001:db8::1", "192.0.2.9"], "b": ["192.0.2.2", "192.0.2.9"]}
 AGENTS = {
-    key: {"agent_id": key, "hostname": name, "status": "revoked" if key == "old" else "active"}
+    key: {
+        "agent_id": key,
+        "hostname": name,
+        "all_ips": ADDRESSES.get(key, []),
+        "status": "revoked" if key == "old" else "active",
+    }
     for key, name in NAMES.items()
 }
 PLANE = Mock(ask=lambda _, agent_id: AGENTS[agent_id], every=lambda _: list(AGENTS.values()))
 
 
 @pytest.mark.parametrize(
-    ("claim", "host"), [("a", "pve1"), ("b", "PVE2.example.com"), ("c", "pve3.east"), ("old", "pve2")]
+    ("claim", "host"),
+    [
+        ("a", "pve1"),
+        ("b", "PVE2.example.com"),
+        ("c", "pve3.east"),
+        ("old", "pve2"),
+        ("a", "192.0.2.1"),
+        ("a", "2001:DB8::1"),
+    ],
 )
 def test_the_own_id_is_accepted(claim: str, host: str) -> None:
     assert agent_of(PLANE, claim, host) is AGENTS[claim]
 
 
-@pytest.mark.parametrize(("claim", "host"), [("b", "pve1"), ("a", "pve"), ("d", "pve3.east"), ("d", "pve3")])
+@pytest.mark.parametrize(
+    ("claim", "host"),
+    [("b", "pve1"), ("a", "pve"), ("d", "pve3.east"), ("d", "pve3"), ("a", "192.0.2.2"), ("a", "192.0.2.9")],
+)
 def test_an_id_that_may_be_of_another_host_is_refused(claim: str, host: str) -> None:
     with pytest.raises(ControlPlaneError, match="nanny_agent_id"):
         agent_of(PLANE, claim, host)
