@@ -24,7 +24,7 @@ class Guest:
     leaves: tuple[str, str] | None = None
     fails_checks: bool = False
     #: Whether its list of installed packages has ``node``.
-    is_listed: bool = True
+    is_in_inventory: bool = True
 
 
 class Site:
@@ -51,7 +51,7 @@ class Site:
         left = (
             [RemainingPackage(name="node", old_version=guest.has, version=leaves[0], why=leaves[1])] if leaves else []
         )
-        rows = [InstalledPackage("node" if guest.is_listed else "tls", guest.has, "all", origin="Node").to_row()]
+        rows = [InstalledPackage("node" if guest.is_in_inventory else "tls", guest.has, "all", origin="Node").to_row()]
         installed = InstalledReport(digest="d", count=1, rows=rows, architecture="amd64")
         report = PatchReport(system=System(id=self.system), installed=installed, left=left, untested=untested)
         return replace(done, package_list=changes, report=report)
@@ -153,7 +153,7 @@ def test_the_first_guest_of_another_series_speaks_for_the_next(site: Site) -> No
 
 
 def test_an_update_is_installed_although_the_list_of_packages_lacks_it(site: Site) -> None:
-    site.check(test=Guest("22.5", "22.5", is_listed=False), db=Guest("20.1", "20.2", is_listed=False))
+    site.check(test=Guest("22.5", "22.5", is_in_inventory=False), db=Guest("20.1", "20.2", is_in_inventory=False))
     site.night()
     assert site.guests["db"].has == "20.2"
 
