@@ -52,6 +52,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_other_release.sh"
 . "${0%/*}/apt_cache.sh"
 . "${0%/*}/apt_state.sh"
+. "${0%/*}/apt_packages.sh"
 . "${0%/*}/apt_version.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_removal.sh"

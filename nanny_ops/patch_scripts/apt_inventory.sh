@@ -32,9 +32,7 @@ policies() {
 # A repository keeps only its newest version, so one that none offers any more has the origin of the next newer one.
 list_inventory() {
     policies | origins >"$work/origins"
-    # shellcheck disable=SC2016 # these are dpkg's
-    dpkg-query -W -f='${Package}\t${Version}\t${Architecture}\t${source:Package}\t${source:Version}\t${Status}\n' \
-        >"$work/inventory-query" || return
+    dpkg_packages >"$work/inventory-query" || return
     awk -F '\t' -v OFS='\t' -v native="$native" 'FILENAME == ARGV[1] {
             if ($1 != last) newer = ""
             last = $1
@@ -42,8 +40,8 @@ list_inventory() {
             else if (newer != "") near[$1, $2] = newer
             next
         }
-        $6 ~ /(not-installed|config-files)$/ { next }
-        { key = ($3 == native || $3 == "all" ? $1 : $1 ":" $3) SUBSEP $2
+        $7 ~ /(not-installed|config-files)$/ { next }
+        { sub(/:.*/, "", $1); key = ($3 == native || $3 == "all" ? $1 : $1 ":" $3) SUBSEP $2
           print $1, $2, $3, $4, $5, "", (key in exact ? exact[key] : near[key]) }' "$work/origins" "$work/inventory-query"
 }
 

@@ -27,19 +27,24 @@ hold_patterns() {
     if [ -n "${new_holds+set}" ]; then printf '%s' "$new_holds"; return; fi
     [ ! -e "$preference_parts/$downgrade_pins" ] || awk '$1 $2 == "#hold:" { print $3 }' "$preference_parts/$downgrade_pins"
 }
+# Print "NAME VERSION SOURCE_VERSION" for each installed package.
+versions_and_sources() (
+    rows=$(dpkg_packages) || exit
+    printf '%s' "$rows" | awk -F '\t' '$2 != "" && $7 !~ /config-files$/ { print $1, $2, $4 "_" $5 }'
+)
 # Print "NAME =VERSION PATTERN" for the installed packages that a hold names, and for the others of their source: those
 # usually depend on each other's exact version, so the next release would make a full upgrade remove the held package.
 held_packages() (
     patterns=$(hold_patterns) || exit
     [ -n "$patterns" ] || exit 0
-    rows=$(dpkg-query -W -f='${binary:Package} ${Version} ${source:Package}_${source:Version} ${db:Status-Status}\n') || exit
+    rows=$(versions_and_sources) || exit
     printf '%s\n' "$patterns" "$rows" | awk -v native="$native" '
         NF == 1 {
             text = $1; sub(":(all|" native ")$", ":", text); gsub(/[.+]/, "[&]", text); gsub(/[*]/, ".*", text); gsub(/[?]/, ".", text)
             expression[$1] = "^" text "$"
         }
-        NF == 4 && $4 != "config-files" {
-            name = $1; sub(":" native "$", "", name); bare = name; sub(/:.*/, "", bare)
+        NF == 3 {
+            name = bare = $1; sub(/:.*/, "", bare)
             version[name] = $2; source[name] = $3
             for (pattern in expression)
                 if (bare ~ expression[pattern] || (name == bare ? name ":" : name) ~ expression[pattern] && pattern ~ /:/) held[pattern, $3] = 1
@@ -238,9 +243,10 @@ pin_ranges() {
 
 set_version_pins() { # the arguments of set_pins that name versions
     [ $# -gt 0 ] || [ -n "$(hold_patterns)" ] || { write_pins "$preference_parts" </dev/null; return; }
-    packages=$(dpkg-query -W -f='installed ${binary:Package} ${Version} ${source:Package}_${source:Version} ${db:Status-Status}\n') || return
+    packages=$(versions_and_sources) || return
     facts=$(
-        printf '%s\n' "$packages" "$@" | sed "s/=/ /g; s/:$native / /" | awk '$1 != "installed" || NF == 5 && $5 != "config-files"'
+        printf '%s\n' "$packages" | sed 's/^./installed &/'
+        printf '%s\n' "$@" | sed "s/=/ /g; s/:$native / /"
         read_pins | sed 's/^/pinned /'
     )
     indexed=$(indexed_versions)

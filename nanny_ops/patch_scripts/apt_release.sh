@@ -28,6 +28,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*'
 . "${0%/*}/apt_index.sh"
 . "${0%/*}/apt_policy.sh"
 . "${0%/*}/apt_state.sh"
+. "${0%/*}/apt_packages.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_install.sh"
 . "${0%/*}/apt_release_libraries.sh"

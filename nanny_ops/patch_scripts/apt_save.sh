@@ -3,11 +3,10 @@
 suffix=deb
 
 package_sources() {
-    dpkg-query -W -f='${binary:Package}\t${source:Package}\t${source:Version}\t${Installed-Size}\t${Status}\n' |
-        awk -F '\t' -v OFS='\t' -v native="$native" -v kernels="$kernels" '{ sub(":" native "$", "", $1)
-            obstacle = $5 ~ / ok (installed|triggers-[a-z]*)$/ ? "" : "unfinished"
-            print $1, $2, $3, $4 + 0, ($1 ~ kernels || $1 == "ca-certificates" ? "unsupported" : obstacle) }
-            END { exit !NR }'
+    dpkg_packages | awk -F '\t' -v OFS='\t' -v kernels="$kernels" '{
+        obstacle = $7 ~ / ok (installed|triggers-[a-z]*)$/ ? "" : "unfinished"
+        print $1, $4, $5, $6 + 0, ($1 ~ kernels || $1 == "ca-certificates" ? "unsupported" : obstacle) }
+        END { exit !NR }'
 }
 prepare_saving() { :; }
 is_obtainable() { :; }

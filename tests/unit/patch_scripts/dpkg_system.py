@@ -16,7 +16,7 @@ INSTALLED = "install ok installed"
 SETUP = f"""
 folder=$work; . "{FOLDER}/common.sh"; trap - EXIT; work=$folder root=$folder; cd "$work"
 for part in room apt_get apt_cause apt_cache apt_state apt_plan apt_repack saved save downgrade pins apt_save \
-    apt_downgrade apt_pins apt_stop overwritten apt_overwrite; do
+    apt_packages apt_downgrade apt_pins apt_stop overwritten apt_overwrite; do
     . "{FOLDER}/$part.sh"
 done
 eval "$(grep -e ^kernels= -e ^name_pattern= "{FOLDER}/apt.sh")"

@@ -163,7 +163,7 @@ def test_only_a_real_downgrade_empties_the_journal_of_dpkg(
 
 def test_the_first_downgrade_does_not_report_its_own_pin_as_the_administrators(tmp_path: Path) -> None:
     text = f"""
-    for part in downgrade apt_downgrade pins apt_pins overwritten; do . "{FOLDER}/$part.sh"; done
+    for part in downgrade apt_downgrade pins apt_packages apt_pins overwritten; do . "{FOLDER}/$part.sh"; done
     for step in plan_downgrade check_room save_packages report_when_stopped complete_downgrade finish; do
         eval "$step() {{ :; }}"
     done

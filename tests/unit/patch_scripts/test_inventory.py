@@ -28,11 +28,10 @@ def test_one_unreadable_service_makes_the_processes_unread(awk: Path, tmp_path: 
 @pytest.mark.parametrize(("part", "program"), [("apt_inventory", "dpkg-query"), ("rpm", "rpm")])
 @pytest.mark.parametrize("code", [0, 2])
 def test_a_list_that_breaks_off_is_not_reported(awk: Path, tmp_path: Path, part: str, program: str, code: int) -> None:
-    """dpkg-query stops with the exit code 2 at the first package whose source has an invalid version."""
     (tmp_path / program).write_text(f"#!/bin/sh\nprintf 'bash\\t5\\tall\\n'\necho damaged >&2\nexit {code}\n")
     (tmp_path / program).chmod(0o755)
     others = 'policies() { :; }; origins() { :; }; release() { :; }; in_container() { :; }; note() { echo "$@"; }'
     variables = 'PATH=$work:$PATH root=$work native=amd64 known_inventory=none awk_text="function text(s) { return s }"'
-    notes = call(awk, ("inventory", part), f"{variables}; {others}; report_inventory a b", tmp_path)
+    notes = call(awk, ("inventory", "apt_packages", part), f"{variables}; {others}; report_inventory a b", tmp_path)
     assert notes[-1].startswith("warning text the installed packages cannot be listed" if code else "inventory digest")
     assert any("bash" in line for line in notes) == (code == 0)

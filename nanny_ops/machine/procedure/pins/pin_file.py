@@ -18,7 +18,7 @@ MAX_WARNINGS, MAX_WARNING_LENGTH = 10, 1000
 _WARNING = "warning: "
 #: The parts of each package manager. One request to a VM has no room for all of them, so that of apt is tried first.
 _PARTS = {
-    "apt": ("apt_pins",),
+    "apt": ("apt_packages", "apt_pins"),
     "dnf": ("recorded_pins", "rpm_packages", "dnf_pins"),
     "zypper": ("recorded_pins", "rpm_packages", "zypper_pins"),
     "apk": ("recorded_pins", "apk_pins"),
