@@ -47,7 +47,7 @@ def claimed_agent(plane, agent_id, host):
     if agent["status"] != "revoked":
         named = [row for row in plane.every("agents") if row["status"] != "revoked" and _is_on(row, host)]
         if len(named) > 1:
-            raise ControlPlaneError("Several agents are on hosts named '%s'. %s" % (host, advice))
+            raise ControlPlaneError("Several agents have the host name or address '%s'. %s" % (host, advice))
     return agent
 
 
