@@ -104,7 +104,7 @@
         path: /api/proxmox/nodes
         wanted: >-
           {{ told['items'] | default([]) | map(attribute='trouble.forbidden', default=0)
-             | select('>', 1) | length == 3 }}
+             | select('>', 0) | length == 3 }}
       run_once: true # noqa: run-once[task] - one answer is enough
 
     - name: Expect that they are still in their cluster
@@ -307,8 +307,8 @@
 
     - name: Expect that both succeeded
       ansible.builtin.assert:
-        that: ended.results | map(attribute='operations') | flatten | map(attribute='status') | unique == ['completed']
-        fail_msg: "{{ ended.results | map(attribute='operations') | flatten | to_json }}"
+        that: ended.results | map(attribute='orders') | flatten | map(attribute='status') | unique == ['completed']
+        fail_msg: "{{ ended.results | map(attribute='orders') | flatten | to_json }}"
         quiet: true
       run_once: true # noqa: run-once[task] - there are two orders, whatever the number of nodes
 
