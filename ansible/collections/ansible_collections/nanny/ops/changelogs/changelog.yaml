@@ -89,6 +89,134 @@ releases:
         name: report
         namespace: null
     release_date: '2026-11-22'
+  0.10.0:
+    changes:
+      breaking_changes:
+      - Facts, including those of ``set_fact`` with ``cacheable``, must not have the
+        names of the collection's variables, unless ``inject_facts_as_vars`` is off.
+      - Scripts, token files, keys and certificates must be in UTF-8, with or without
+        a byte-order mark. Convert files in UTF-16.
+      - The collection requires a control plane of its own version or newer. Upgrade
+        the control plane first.
+      - The playbook ``patch`` fails if all its guests are stopped.
+      - The playbook ``patch`` patches only guests, always in a rollout with all safeguards;
+        ``careful=true`` also reboots them if required. Use ``nanny-ops node patch``
+        for nodes, and the role ``patch`` for other hosts.
+      - 'agent role - an ``agent_policy`` without ``own_scripts`` allows only the
+        scripts that came with the agent, also on a machine that has allowed others.
+        For hooks and custom scripts in guests, add ``own_scripts: [guests]``.'
+      - fleet inventory - the group of a pool also contains the guests of its nested
+        pools, so ``nanny_pool_prod`` contains those of ``prod/shop``. To leave them
+        out, use a pattern such as ``nanny_pool_prod:!nanny_pool_prod_shop``.
+      - order - a patch also fails if its target is degraded or needs repair, or if
+        its health is unknown.
+      - order, rollout, schedule - a guest gets a snapshot or backup, service restarts,
+        the health check and automatic recovery by default, and a rollout has a canary.
+        Switch off a single safeguard with its option, such as ``protect=none``. ``careful=false``
+        switches nothing off.
+      - rollout - a rollout with a ``name`` starts again after it has ended, if updates
+        are pending or its report needs attention. The name is optional.
+      - rollout - the module waits by default, for up to eight hours, and fails if
+        the report needs attention. It does not wait for a window or an approval unless
+        ``wait=true``. Set ``wait=false`` to return at once.
+      - schedule - an omitted option keeps its value in an existing schedule. To reset
+        an option, set its default value.
+      - window - without ``time_zone``, a new window has the time zone of the nodes
+        instead of UTC, and an existing window keeps its own. Set ``time_zone`` to
+        ``UTC`` for the former default.
+      bugfixes:
+      - guest lookup, playbook ``patch`` - refuse a host if another guest of the cluster
+        has its name and is not in the inventory, because ``community.proxmox`` merges
+        such guests into one host.
+      - patch role - a patch no longer upgrades Ceph daemons to another major release;
+        it skips that source and warns.
+      - patch role - the check of a node's next boot reads the network configuration
+        with ifupdown2, and reports pending SDN changes.
+      - patch role - the check of the next boot reads the EFI variables of systemd-boot,
+        and reports an ESP whose default is left over from a removed kernel pin. The
+        advice for removing a pin includes ``proxmox-boot-tool refresh``.
+      minor_changes:
+      - The playbook ``patch`` has the new variables ``patch_probes``, ``patch_restart_services``,
+        ``patch_save_packages`` and ``patch_recheck_minutes``.
+      - agent role - purging also removes the hook of dpkg that protects a kernel
+        pin.
+      - agent, agent_info - with both ``agent_id`` and ``hostname``, the module checks
+        that they name the same agent.
+      - downgrade, order, release_upgrade, rollout - new option ``emergency`` overrides
+        the window of a guest.
+      - hold - the hold of an admin is also pinned in the own apt of each guest, so
+        unattended-upgrades and the role ``patch`` obey it.
+      - investigation - an approved patch of a guest always restarts the services
+        that use replaced files. The option ``careful`` has no effect.
+      - patch playbook - no task runs for each host before the first dry run or the
+        rollout, so a run of hundreds of guests starts within seconds. One task lists
+        the skipped hosts.
+      - pause - new module that stops all changes, or allows them again.
+      - site playbook - new list ``site_windows``.
+      - window - new options ``guests`` and ``tags`` name the guests that are interrupted
+        only in their windows.
+      release_summary: The collection of nanny-ops 0.10.0.
+      removed_features:
+      - The module names ``operation``, ``operation_info``, ``package_exception``
+        and ``package_exception_info`` are removed. Use ``order``, ``order_info``,
+        ``hold`` and ``hold_info``.
+      - The playbook ``patch`` no longer reads ``patch_careful``, ``patch_batches``
+        and ``patch_max_fail_percentage``.
+      - order, order_info - the option name ``operation_id`` is removed. Use ``order_id``.
+      - order, order_info, hold_info - the return values ``operation``, ``operations``
+        and ``exceptions`` are removed. Use ``order``, ``orders`` and ``holds``.
+      - order, rollout, schedule - the option ``auto_downgrade`` is removed, since
+        a downgrade is always the first remedy.
+      - patch - the return value ``operation`` and the fact ``patch_operation`` are
+        removed. Use ``order`` and ``patch_order``.
+      - proxmox_access - ``backup_age`` and ``guest_agents`` are removed from ``may``
+        and ``proxmox_access_look``. Delete them; the agent's helper reads this data.
+      - rollout, schedule - the option ``halt_on`` is removed. A degraded guest always
+        counts as failed.
+      - rollout, schedule - the option ``max_rollbacks`` is removed, since no run
+        rolls a guest back twice. Delete it from your tasks.
+      security_fixes:
+      - A fact from a managed host could replace a variable such as ``nanny_control_plane``,
+        and so receive the API token. The playbooks, roles, modules and lookups now
+        fail for a host with such a fact. Replace your tokens.
+      - The playbook ``site`` writes its token below ``~/.config/nanny-ops`` instead
+        of beside the inventory. It revokes the token of ``nanny-ops-token.json``,
+        and removes that file.
+      - Without an agent ID in the inventory, a node could name another node's agent,
+        and have it revoked or obtain its token. The reported ID must now belong to
+        the only agent with the host's name or address. Set ``nanny_agent_id`` for
+        a host that has another name in the inventory.
+    fragments:
+    - ceph-and-network.yml
+    - facts-and-token-file.yml
+    - former-names.yml
+    - guest-windows.yml
+    - investigation-careful.yml
+    - kernel-pin.yml
+    - max-rollbacks.yml
+    - nested-pools.yml
+    - own-scripts.yml
+    - patch-start.yml
+    - pinned-holds.yml
+    - safe-defaults.yml
+    - utf-8.yml
+    - window-time-zone.yml
+    modules:
+    - description: Read the variables of the playbook patch for many hosts
+      name: patch_options
+      namespace: ''
+    - description: Stop all changes, or allow them again
+      name: pause
+      namespace: ''
+    plugins:
+      lookup:
+      - description: Fail if facts have replaced a variable of the collection
+        name: check_facts
+        namespace: null
+      - description: Variables of other hosts, unless facts have replaced them
+        name: host_variables
+        namespace: null
+    release_date: '2027-01-09'
   0.2.0:
     changes:
       minor_changes:
