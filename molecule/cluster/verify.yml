@@ -170,7 +170,11 @@
       vars: &patch
         play_book: nanny.ops.patch
         play_options: [--check, --inventory, "{{ molecule_ephemeral_directory }}/nanny.yml"]
-        play_vars: {patch_hosts: nanny_lxc, patch_only: [nanny-demo-tls], patch_recheck_minutes: 0}
+        play_vars:
+          patch_hosts: nanny_lxc
+          patch_only: [nanny-demo-tls]
+          patch_recheck_minutes: 0
+          patch_protect: none # the containers' storage has no snapshots, and the token may not make backups
 
     - name: Expect changes to be reported but not applied
       ansible.builtin.include_tasks: tasks/versions.yml
