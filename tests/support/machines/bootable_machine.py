@@ -2,7 +2,7 @@
 
 import struct
 import time
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -86,7 +86,8 @@ class BootablePower(LabPower):
         return True
 
     def keep(self, guest: Guest, name: str) -> None:
-        with self.inside.frozen(guest.vmid):
+        """Copy the disk. Like Proxmox VE, freeze the file systems only if the guest agent answers."""
+        with self.inside.frozen(guest.vmid) if self._has_agent(guest) else nullcontext():
             _copy(self.machine.disk, self.machine.directory / name)
 
     def restore(self, guest: Guest, name: str) -> None:
@@ -94,6 +95,13 @@ class BootablePower(LabPower):
 
     def drop(self, guest: Guest, name: str) -> None:
         (self.machine.directory / name).unlink()
+
+    def _has_agent(self, guest: Guest) -> bool:
+        try:
+            self.inside.ask(guest.vmid, "guest-ping")
+        except OSError:
+            return False
+        return True
 
 
 def _copy(source: Path, target: Path) -> None:
