@@ -78,6 +78,11 @@ class Demo:
         assert printed.flaws() == [], printed
         return printed.stdout
 
+    def in_db1(self, script: str) -> str:
+        """Return what a script prints in the shell that the demo's last line opens."""
+        argv = shlex.split(self.shown.splitlines()[-1])
+        return subprocess.run(argv, input=script, capture_output=True, text=True, timeout=TIME_LIMIT, check=True).stdout
+
 
 def readme_commands() -> list[str]:
     """Return the commands of ``nanny-ops`` in the README, the setup last, so that no report is due for mailing."""
@@ -222,11 +227,7 @@ def the_night_has_closed_a_cve_by_restarting_its_service(demo: Demo) -> None:
 
 def the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo: Demo) -> None:
     ask = r"exec 3<>/dev/tcp/127.0.0.1/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; cat <&3"
-    argv = shlex.split(demo.shown.splitlines()[-1])
-    assert (
-        "200 OK"
-        in subprocess.run(argv, input=ask, capture_output=True, text=True, timeout=TIME_LIMIT, check=True).stdout
-    )
+    assert "200 OK" in demo.in_db1(ask)
 
 
 def each_command_of_the_readme_has_something_to_show(demo: Demo) -> None:
@@ -260,6 +261,8 @@ def test_the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) ->
     assert unpulled.code == 13, unpulled
     assert "the pull failed" in unpulled.stdout
     assert "Debian 13" in demo.output("release-upgrade run mail1 --override dovecot --yes")
+    # The downgrade has left the first failure in the log, and a message from before a patch is never quoted as a cause.
+    demo.in_db1(": >/var/log/demo-shop.log")
     rehearsed = demo.call("patch db1 --rehearse --include-held demo-shop --yes")
     assert rehearsed.code == 14, rehearsed
     assert rehearsed.flaws() == []
