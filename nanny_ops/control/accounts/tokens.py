@@ -53,7 +53,10 @@ def add(tx: Tx, person: Person, request: TokenRequest, now: datetime) -> tuple[T
     if request.kind == "agent":
         return _add_for_agent(tx, person, request, now)
     if person.scopes is not None:  # else one could outlive its own expiry, or widen itself
-        raise Forbidden("A token cannot create tokens for automation; sign in with a password.")
+        raise Forbidden(
+            "A token cannot create tokens for automation; sign in with a password. "
+            "On the command line, unset NANNY_TOKEN, and run 'nanny-ops login'."
+        )
     if not request.scopes:
         raise ValidationFailed(
             "scopes: give at least one of read, patch, enrol, admin and investigate.", field="scopes"

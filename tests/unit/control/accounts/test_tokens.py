@@ -268,7 +268,7 @@ async def test_a_token_makes_no_second_one_that_could_outlive_it(database: Datab
     made = own(database, person(database, now), now, scopes=["admin"])
     who, _ = await Sessions(RING, database).resolve(made.token, now)
     assert isinstance(who, Person)
-    with pytest.raises(Forbidden, match="sign in"):
+    with pytest.raises(Forbidden, match=r"sign in.*unset NANNY_TOKEN"):
         own(database, who, now, scopes=["read"])
     assert fleet(database, who, now).uses == 0
 
