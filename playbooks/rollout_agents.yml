@@ -3,7 +3,7 @@
 # node is rolled back and the rollout stops.
 #
 #   ansible-playbook playbooks/rollout_agents.yml --inventory nodes.yml \
-#     --extra-vars rollout_package=dist/nanny-agent_0.10.0_amd64.deb \
+#     --extra-vars rollout_package=dist/nanny-agent_0.11.0_amd64.deb \
 #     --extra-vars rollout_package_before=dist/nanny-agent_PREVIOUS-VERSION_amd64.deb
 #
 # A release stored on the control plane works too, by its ID: rollout_release and rollout_release_before.

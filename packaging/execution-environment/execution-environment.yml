@@ -15,8 +15,8 @@ dependencies:
     - ansible-rulebook>=1.3,<2
   galaxy:
     collections:
-      - name: collections/nanny-ops-0.10.0.tar.gz
+      - name: collections/nanny-ops-0.11.0.tar.gz
         type: file
 additional_build_files:
-  - src: ../../dist/nanny-ops-0.10.0.tar.gz
+  - src: ../../dist/nanny-ops-0.11.0.tar.gz
     dest: collections

@@ -23,6 +23,7 @@ RELEASED = {
     "0.7.0": "841faea563c84a9b89d9bf55ce437436bf4f4e29",
     "0.8.0": "e8aec3580ae33ea10df5295084a6835c028b35b4",
     "0.9.0": "fc336f5b946a8a123122a82378187648cb2d3de9",
+    "0.10.0": "c16cb5184d0ecaeb6a20acc23f3dd19c8ba2926e",
 }
 LAST_RELEASE = list(RELEASED)[-1]
 #: Seconds for a build, which may have to download its libraries.

@@ -36,6 +36,7 @@ REVISIONS = {
     "0.7.0": "0061",
     "0.8.0": "0061",
     "0.9.0": "0063",
+    "0.10.0": "0075",
 }
 #: The tables of which no migration may lose a row.
 KEPT = ("agents", "guests", "notification_targets", "operations", "package_exceptions", "schedules", "users")

@@ -47,7 +47,7 @@
           ansible.builtin.import_tasks: tasks/find_package.yml
           vars:
             site_variable: control_plane_wheelhouse
-            site_pattern: nanny-ops-0.10.0.tar
+            site_pattern: nanny-ops-0.11.0.tar
           when:
             - inventory_hostname in groups['control_plane']
             - control_plane_state | default('present') == 'present'
@@ -57,7 +57,7 @@
           ansible.builtin.import_tasks: tasks/find_package.yml
           vars:
             site_variable: agent_package
-            site_pattern: nanny-agent_0.10.0_*.deb
+            site_pattern: nanny-agent_0.11.0_*.deb
           when:
             - inventory_hostname in groups['nodes']
             - agent_state | default('present') == 'present'
