@@ -10,6 +10,7 @@ from starlette.datastructures import FormData
 
 from nanny_ops.control.http.problem import from_validation
 from nanny_ops.control.http.request_body import validator
+from nanny_ops.control.orders import order_kind
 from nanny_ops.errors import BadRequest, NannyError
 from nanny_ops.protocol.action import Advice
 
@@ -36,9 +37,10 @@ PROBLEMS = {
 
 
 def parse(record: type[T], values: Mapping[str, Any]) -> T:
-    """Build a record with the checks of the API. Raises ValidationFailed."""
+    """Build a record with the checks and the default safeguards of the API. Raises ValidationFailed."""
+    kind = order_kind.of_request(record)
     try:
-        return validator(record).validate_python(values)
+        return validator(record).validate_python(kind.with_safeguards(dict(values)) if kind else values)
     except ValidationError as error:
         raise refusal(error.errors()) from None
 

@@ -4,6 +4,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.gate import interruption
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.pause import store as pause_store
@@ -32,7 +33,9 @@ def obstacle(run: MaintenanceRun, node: MaintenanceNode) -> Obstacle | None:
     waits = run.schedule_id and run.until is not None and not node.drained
     needs = timedelta(seconds=maintenance_order.remaining_seconds(run, node))
     turn = guest_window.turn(kept, run.now, run.until - needs if waits and run.until else run.now, needs)
-    return None if turn.start == run.now else Obstacle(turn.reason, turn.start)
+    if turn.start == run.now:
+        return None
+    return Obstacle(turn.reason if run.schedule_id else f"{turn.reason} {interruption.HOW_TO_OVERRIDE}", turn.start)
 
 
 def _allowances(run: MaintenanceRun, node: MaintenanceNode) -> list[Allowance]:

@@ -113,7 +113,7 @@ async def plan_maintenance(visit: AsVisit) -> Response:
     if not (nodes := (await visit.request.form()).getlist("nodes")):
         raise ValidationFailed("Select at least one node.")
     sent = await texts(visit)
-    policy = {"mode": "dry-run", "security_only": "security_only" in sent}
+    policy = {"mode": "dry-run", "security_only": "security_only" in sent, "emergency": sent.get("emergency", "")}
     request = await read_record(
         visit, MaintenanceRequest, *terms.MAINTENANCE_SWITCHES, "reboot", "parallel", nodes=nodes, policy=policy
     )
@@ -152,6 +152,8 @@ async def start_maintenance(
     maintenance_kind.KIND.authorize(visit.person, plan.team_id)
     if plan.request.policy.mode != "dry-run" or plan.state != "completed":
         raise Conflict("Only a plan whose nodes are all ready can be started; create the plan again.")
+    if not plan.request.policy.probes:
+        raise Conflict("This plan has no health check, so the console does not start it; create the plan again.")
     request = replace(
         plan.request,
         nodes=[node.agent_id for node in plan.nodes],

@@ -270,6 +270,7 @@ def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, r
     place = patch_status.place_of(maintenance_order.agent_of(run, node))
     repair_check.record(run.tx, place, scan, scan, run.now)
     is_broken = _is_broken(run, place) and not run.request.policy.repair  # a repair is judged after its patch
+    has_work = node.package_count != 0 or maintenance_order.needs_reboot(run, node)
     if why := _why_not_drained(run, node, scan, report):
         node.guests, node.kept_stopped, node.notes = [], [], []
         run.finish_node(node, "failed", why)
@@ -277,11 +278,14 @@ def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, r
         node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
         if is_broken:
             node.notes.append(f"{BROKEN} The maintenance will halt before the node is drained.")
-        if found := allowed_time.obstacle(run, node):
-            node.notes.append(found.reason)
         closed = _describe(node.gates)
+        if found := allowed_time.obstacle(run, node):
+            if has_work and not run.schedule_id:  # nobody starts the plan of a schedule
+                closed = f"{closed} {found.reason}".strip()
+            else:
+                node.notes.append(found.reason)
         run.finish_node(node, "failed" if closed else "done", closed)
-    elif node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
+    elif not has_work:
         node.guests, node.kept_stopped, node.notes = [], [], []
         run.finish_node(node, "done", _why_no_work(run, node, scan, report))
     else:

@@ -307,6 +307,11 @@ def find(name: str) -> OrderKind[Any, Any, Any]:
     return kind
 
 
+def of_request(record: type[Any]) -> OrderKind[Any, Any, Any] | None:
+    """Return the kind whose request is this record, if any."""
+    return next((find(name) for name in NAMES if find(name).request is record), None)
+
+
 def channel_of(order: StoredOrder) -> str:
     """Return the channel on which an order is sent to its agent."""
     return find(order.kind).channel

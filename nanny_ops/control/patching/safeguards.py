@@ -130,10 +130,13 @@ def schedule(given: Mapping[str, Any]) -> Json:
 
 
 def maintenance(given: Mapping[str, Any]) -> Json:
-    """Return the fields of a node maintenance with its defaults."""
+    """Return the fields of a node maintenance with its defaults.
+
+    A plan has them too, so that it checks what the maintenance needs, and is safe when only its mode is changed.
+    """
     if not isinstance(policy := given.get("policy"), Mapping):
         return dict(given)
-    return {**given, "policy": _policy(policy, defaults(installs=policy.get("mode") == "apply", work="nodes").policy)}
+    return {**given, "policy": _policy(policy, defaults(installs=True, work="nodes").policy)}
 
 
 def of_guest_patch() -> Json:

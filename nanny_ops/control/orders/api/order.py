@@ -176,11 +176,10 @@ def strict(request: type[Any], name: str = "", **fields: Any) -> type[Any]:
     A misspelt field must not be ignored: without its guest an order would be for the host. The record gets another
     ``name`` and further ``fields`` where given.
     """
-    kind = next((name for name in order_kind.NAMES if order_kind.find(name).request is request), None)
     namespace: dict[str, Any] = {"__doc__": request.__doc__, "__module__": __name__}
     namespace["__pydantic_config__"] = {"extra": "forbid"}
-    if kind is not None:
-        fill_in = order_kind.find(kind).with_safeguards
+    if kind := order_kind.of_request(request):
+        fill_in = kind.with_safeguards
         namespace["_fill_in"] = model_validator(mode="before")(staticmethod(lambda given: fill_in(given)))
     return make_dataclass(
         name or request.__name__,

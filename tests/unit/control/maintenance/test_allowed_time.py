@@ -51,6 +51,24 @@ def test_an_open_window_or_a_reason_lets_the_guest_migrate(site: Site, minutes: 
     assert len(site.pve.done("qmigrate")) == 2
 
 
+@pytest.mark.parametrize(
+    ("minutes", "emergency", "state"), [(600, "", "failed"), (600, "ticket 7", "done"), (-5, "", "done")]
+)
+def test_a_closed_window_is_an_obstacle_in_the_plan(site: Site, minutes: int, emergency: str, state: str) -> None:
+    add_guest_with_window(site, minutes)
+    site.patch("pve1", "pve2", policy={"mode": "dry-run", "emergency": emergency})
+    found = site.after()
+    assert [node.state for node in found.nodes] == [state, "done"]
+    assert ("window own" in found.nodes[0].reason, found.state == "failed") == (state == "failed",) * 2
+
+
+def test_a_pause_is_an_obstacle_in_the_plan_even_in_an_emergency(site: Site) -> None:
+    site.database.write_now(lambda tx: pause(site, tx))
+    site.patch("pve1", policy={"mode": "dry-run", "emergency": "ticket 7"})
+    (node,) = site.after().nodes
+    assert (node.state, "outage" in node.reason) == ("failed", True)
+
+
 @pytest.mark.safeguard
 def test_a_pause_brings_the_guests_back_and_reboots_nothing(site: Site) -> None:
     site.pve.add(200, "qemu")
