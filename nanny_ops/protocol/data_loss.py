@@ -67,8 +67,10 @@ def part_of(record: ResultRecord) -> ResultRecord:
 
 def kept(states: Sequence[KeptState], *, before_downgrades: bool = False) -> ResultRecord:
     """Return where some states are kept, and the commands for those from before a rollback, or else for all."""
+    lost = [f"the storage destroyed the {_METHODS[one.method]} {one.name} too" for one in states if one.is_lost]
+    states = [one for one in states if not one.is_lost]
     commands = [line for one in states if before_downgrades or one.before == "rollback" for line in _recovery(one)]
-    return result_record.of(kept_state=[_where(one) for one in states], recovery=commands)
+    return result_record.of(data_loss=lost, kept_state=[_where(one) for one in states], recovery=commands)
 
 
 def _where(state: KeptState) -> str:

@@ -41,6 +41,8 @@ class KeptState:
     folder: Annotated[str, MaxLen(255)] = ""
     #: The line of shell that deletes the state before it expires.
     remove_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
+    #: Whether the state was gone after the rollback.
+    is_lost: bool = False
     #: Whether data looked destroyed after the downgrade, so that this state may be its only copy.
     is_last_copy: bool = False
 

@@ -196,7 +196,8 @@ class RollbackRun:
     def _done(self) -> str:
         done = f"Guest {self.job.vmid} was rolled back to {self.job.snapshot}."
         if kept := self.journal.facts.kept_states:
-            done = f"{done} Its previous state is kept for {DAYS} days as {kept[-1].name}."
+            fate = "was destroyed by the storage, which had it" if kept[-1].is_lost else f"is kept for {DAYS} days"
+            done = f"{done} Its previous state {fate} as {kept[-1].name}."
         if changes := self.journal.facts.pending_changes:
             return f"{done} The rollback discarded the guest's pending changes ({pending_changes.listed(changes)})."
         return done

@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -38,6 +38,7 @@ from nanny_ops.machine.proxmox.pmxcfs import PMXCFS, Pmxcfs
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Upid
+from nanny_ops.protocol.kept_state import KeptState
 from nanny_ops.protocol.pve.protection import HA_AT_REST, StorageSetup
 
 #: States in which the HA manager keeps a guest stopped.
@@ -154,7 +155,7 @@ class GuestRollback:
             if not task.has_ended(error):
                 raise
             raise self._settle(guest, error) from None
-        self.journal.note(rolled_back=True)
+        self.journal.note(rolled_back=True, kept_states=self._kept_states_now(guest))
 
     def start(self, *, must_run: bool) -> Guest:
         """Start the guest and return it on the node where it runs, which HA may choose. Raises ProxmoxError.
@@ -274,6 +275,15 @@ class GuestRollback:
         keeping.keep(keeper, method.choose(site), "rollback")
         if power.current(self.pve.api, guest).get("status") != "stopped":
             raise GuestLocked(f"The {guest} was started while its state was being kept.")
+
+    def _kept_states_now(self, guest: Guest) -> list[KeptState]:
+        """Return the kept states, and mark the snapshots that the rollback has destroyed."""
+        states = self.journal.facts.kept_states
+        try:
+            whole = {found.name for found in snapshot.list_snapshots(self.pve.api, guest) if not found.state}
+        except ProxmoxError:  # the guest has to start, and the node's next report lists its snapshots
+            return states
+        return [replace(one, is_lost=one.method == "snapshot" and one.name not in whole) for one in states]
 
     def _stop_through_ha(self, guest: Guest, status: dict[str, Any], *, must_run: bool) -> None:
         """Have HA keep the guest stopped. Raises ProxmoxError; StepFailed if HA has moved it meanwhile."""

@@ -26,6 +26,8 @@ HA_STANDSTILL = {
     ),
 }
 _ZFS = frozenset({"zfspool", "zfs"})
+#: Types on which a rollback to an older snapshot is known to leave the newer snapshots intact.
+_KEEPS_NEWER = NO_SNAPSHOTS | {"lvmthin", "rbd", "btrfs"}
 #: Types whose volumes have all their room from the start, so that such a storage is often full by design.
 _PREALLOCATED = frozenset({"lvm", "iscsi", "iscsidirect"})
 #: A container's mount point into which packages are downloaded or installed.
@@ -64,8 +66,11 @@ class StorageSetup:
 
     @property
     def is_newest_only(self) -> bool:
-        """Return whether it allows a rollback only to the newest snapshot."""
-        return self.type in _ZFS or self.volume_chain
+        """Return whether only a rollback to the newest snapshot is safe.
+
+        That includes the types of other vendors, whose plug-ins may refuse any other, or destroy the newer snapshots.
+        """
+        return self.type not in _KEEPS_NEWER or self.volume_chain
 
     def snapshot_claim(self, guest_kind: str, disks: Iterable[str], by_zfs: Mapping[str, int]) -> int:
         """Return the bytes that a snapshot of a guest's disks and the rollback to it may claim here at once.

@@ -60,13 +60,14 @@ def choose(site: Site) -> Plan:
     api, guest = site.pve.api, site.pve.find()
     conf = api.get(f"{guest.path}/config", current=1)
     volumes = volumes_of(conf)
-    of_base = volumes_of(api.get(f"{guest.path}/snapshot/{site.base}/config") or {}) if site.base else {}
+    base_conf = (api.get(f"{guest.path}/snapshot/{site.base}/config") or {}) if site.base else {}
+    of_base = volumes_of(base_conf)
     storages = _storages(site, guest, {volume.partition(":")[0] for volume in (*volumes.values(), *of_base.values())})
     why = why_only_backup([StorageSetup.of(row) for row in storages.values()]) if site.base else ""
     is_zfs = bool(site.base) and all(row.get("type") == "zfspool" for row in storages.values())
     if is_zfs:
         try:
-            sources = _sources(of_base, storages, site.base)
+            sources = _sources(guest, base_conf, storages, site.base)
         except ProxmoxError as error:
             why = error.message
         else:
@@ -113,14 +114,19 @@ def _storages(site: Site, guest: Guest, names: set[str]) -> dict[str, Mapping[st
     return {name: rows[name] for name in sorted(names)}
 
 
-def _sources(volumes: Mapping[str, str], storages: Mapping[str, Mapping[str, Any]], base: str) -> dict[str, Source]:
-    """Return the datasets of volumes. Raises ProxmoxError unless their changes fit beside them."""
+def _sources(
+    guest: Guest, conf: Mapping[str, Any], storages: Mapping[str, Mapping[str, Any]], base: str
+) -> dict[str, Source]:
+    """Return the datasets of a configuration's volumes. Raises ProxmoxError unless their changes fit beside them."""
     sources, needed = {}, MIN_FREE_BYTES
     for name, row in storages.items():
         if not (pool := zfs.pool_of(row)):
             raise ProxmoxError(f"The ZFS dataset of storage {name} is unknown.")
         mount_point = zfs_stream.mount_point(pool)
-        for key, volume in volumes.items():
+        # A stream is sent from a temporary snapshot, for which a thick volume reserves its changes once more.
+        by_zfs = zfs.snapshot_claims([row]) if guest.kind == "qemu" else {}
+        needed += StorageSetup.of(row).snapshot_claim(guest.kind, snapshot.disks_of(guest, conf), by_zfs)
+        for key, volume in volumes_of(conf).items():
             if volume.startswith(f"{name}:"):
                 sources[key] = Source(zfs.dataset_of(pool, volume), mount_point)
                 needed += int(zfs_stream.written_since(sources[key].dataset, base) * (1 + OVERHEAD))

@@ -16,9 +16,10 @@ from nanny_ops.machine.procedure.kept_state import expiry, method, patch_job, sh
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.proxmox import pending, zfs_stream
+from nanny_ops.machine.proxmox import pending, zfs, zfs_stream
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
-from nanny_ops.protocol.kept_state import LIFETIME
+from nanny_ops.protocol import data_loss
+from nanny_ops.protocol.kept_state import LIFETIME, is_kept_state
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
 from nanny_ops.protocol.snapshot import backup_name
@@ -62,6 +63,43 @@ def test_two_kinds_of_storage_need_a_backup_which_the_token_can_make_and_remove(
     assert "start" not in state.open_command
     doomed = Doomed(name=backup_name(state.name), operation_id="rollback-1", volume=state.name)
     assert [one.outcome for one in node.prune(101, doomed).removals] == ["removed"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "way"),
+    [
+        *((kind, "snapshot") for kind in ("lvmthin", "rbd", "btrfs")),
+        *((kind, "backup") for kind in ("zfs", "truenasplugin", "drbd", "of-a-later-release")),
+    ],
+)
+def test_a_second_snapshot_is_used_only_where_a_rollback_is_known_to_leave_it(node: Node, kind: str, way: str) -> None:
+    patched(node, rootfs=THIN)
+    node.pve.state.storages["thin"].kind = kind
+    assert method.choose(replace(site_of(node), backup_storage="local")).method == way
+
+
+def test_a_newer_snapshot_on_an_unknown_storage_prevents_the_rollback_that_might_destroy_it(node: Node) -> None:
+    patched(node, rootfs=THIN)
+    node.take_snapshot(101, 2)
+    node.pve.state.storages["thin"].kind = "truenasplugin"
+    result = node.roll_back(101, backup_storage="local")
+    assert (result.outcome, changes(node)) == ("refused", ["snapshot"])
+    assert "nanny-2" in result.reason
+
+
+def test_a_kept_state_that_the_rollback_has_destroyed_is_not_offered_for_recovery(node: Node) -> None:
+    def destroy(method: str, path: str) -> None:
+        if method == "POST" and path.endswith("/rollback"):
+            snapshots = node.pve.state.guests[101].snapshots
+            del snapshots[next(filter(is_kept_state, snapshots))]
+
+    patched(node, rootfs=THIN)
+    node.pve.before_request = destroy
+    result = node.roll_back(101)
+    assert [state.is_lost for state in result.kept_states] == [True]
+    assert "destroyed" in result.reason
+    told = data_loss.kept(result.kept_states)
+    assert [bool(told.values(name)) for name in ("data_loss", "kept_state", "recovery")] == [True, False, False]
 
 
 @pytest.mark.parametrize(("storage", "says"), [("", "No storage is available"), ("local", "A backup would lack mp0")])
@@ -314,3 +352,20 @@ def test_a_guest_that_could_not_start_again_is_not_rebooted_after_its_downgrade(
     with pytest.raises(ProxmoxError, match="Storage thin is not active"):
         reboot.run(node.patch(101))
     assert node.pve.done("vzreboot", "vzshutdown", "vzstop") == []
+
+
+@pytest.mark.parametrize(("is_sparse", "way"), [(True, "stream"), (False, "backup")])
+def test_a_stream_of_a_thick_volume_needs_room_for_its_temporary_snapshot_too(
+    node: Node, monkeypatch: pytest.MonkeyPatch, is_sparse: bool, way: str
+) -> None:
+    def answer(argv: list[str], **_: object) -> object:
+        values = {"mountpoint": "/tank", "mounted": "yes", "available": 150 << 30, "written@nanny-1": 100 << 30}
+        said = f"tank/vm-101-disk-0\t{100 << 30}\t{500 << 30}\n" if argv[1] == "list" else values[argv[-2]]
+        return replace(ended(0, str(said).encode()), argv=tuple(argv))
+
+    node.pve.state.storages["zfs"].options.update(pool="tank", sparse="1" * is_sparse)
+    node.add(101, "qemu", scsi0="zfs:vm-101-disk-0")
+    node.take_snapshot(101)
+    for module in (zfs, zfs_stream):
+        monkeypatch.setattr(module, "run", answer)
+    assert method.choose(replace(site_of(node), backup_storage="local")).method == way
