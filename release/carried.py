@@ -68,7 +68,7 @@ def data() -> dict[str, Any]:
             "packages": package_list.MAX_PACKAGES,
         },
         "include_line": assembled.LINE.pattern.decode(),
-        "secrets": [[sign.pattern.decode(), folded] for _, folded, sign in redaction.SIGNS],
+        "secrets": [[sign.pattern, folded] for _, folded, sign in redaction.SIGNS],
     }
 
 

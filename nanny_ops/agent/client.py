@@ -5,11 +5,12 @@ import contextlib
 import hashlib
 import hmac
 import logging
+import os
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, BinaryIO, Protocol, TypeVar
 from urllib.parse import urlsplit
 
 import httpx
@@ -21,6 +22,7 @@ from nanny_ops.errors import AgentRevoked, ForeignHost, IdentityRefused, RateLim
 from nanny_ops.machine.system import ca_file as authorities
 from nanny_ops.protocol.agents.realtime import SILENCE
 from nanny_ops.protocol.text import intermediary
+from nanny_ops.protocol.text.redaction import masked_json, masked_piece
 
 log = logging.getLogger(__name__)
 Sleep = Callable[[float], Awaitable[None]]
@@ -34,6 +36,8 @@ TRY_DEADLINE = 300.0
 #: Seconds for which an idle connection is used again: longer than between two readings, and shorter than balancers
 #: (60 or more) and the control plane (150) keep it, since a request is lost if its connection is closed meanwhile.
 KEEP_ALIVE = 50.0
+#: Fields with encoded data, which masking would corrupt. Their texts are masked before they are encoded.
+_OPAQUE = frozenset({"baseline", "messages"})
 
 
 class TokenSource(Protocol):
@@ -48,10 +52,10 @@ class TokenSource(Protocol):
 
 @dataclass(frozen=True)
 class Part:
-    """One part of a multipart body; a path is streamed from disk, and an absent file is an empty one."""
+    """One part of a multipart body; a path is streamed from disk, an absent file is empty, and a record is JSON."""
 
     name: str
-    content: bytes | Path
+    content: object
     type: str
     filename: str = ""
     #: Maximum number of bytes to send from a file; 0 means all.
@@ -141,12 +145,13 @@ class ApiClient:
     ) -> Response:
         """Send one request and return its 2xx response.
 
-        ``body`` is sent as JSON, ``parts`` as multipart. Waits and retries after a 429 unless ``waits`` is false.
+        ``body`` is sent as JSON, ``parts`` as multipart. Secrets are masked in both, except in a request without
+        ``auth``, which presents a credential. Waits and retries after a 429 unless ``waits`` is false.
         Raises Unreachable after the last attempt and for a redirect or a page, Rejected for any other status,
         AgentRevoked, RateLimited with ``retry_after``.
         """
         url, failure = self.resolve(path), Unreachable()
-        content = None if body is None else msgspec.json.encode(body)
+        content = None if body is None else _masked_record(body) if auth else msgspec.json.encode(body)
         for attempt in range(tries):
             wait: float | None = None
             try:
@@ -324,26 +329,39 @@ def _describe_error(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}".rstrip(": ")
 
 
-class _Head:
-    """The first bytes of an open file, for an upload with a size limit."""
+def _masked_record(record: object) -> bytes:
+    """Return a record as JSON without secrets. Readings are encoded already; they have no text from inside a guest."""
+    is_encoded = isinstance(record, msgspec.Raw)
+    return msgspec.json.encode(record if is_encoded else masked_json(msgspec.to_builtins(record), _OPAQUE))
 
-    def __init__(self, file: Any, cap: int) -> None:
-        self._file, self._left = file, cap
+
+class _MaskedFile:
+    """The first ``cap`` bytes of an open file, or all of it, without secrets."""
+
+    def __init__(self, file: BinaryIO, cap: int) -> None:
+        size = file.seek(0, os.SEEK_END)
+        self._file, self._size, self._offset = file, min(size, cap or size), 0
+
+    def tell(self) -> int:
+        return self._offset
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        self._offset = offset + (self._size if whence == os.SEEK_END else 0)
+        return self._offset
 
     def read(self, size: int) -> bytes:
-        chunk: bytes = self._file.read(min(size, self._left))
-        self._left -= len(chunk)
+        chunk = masked_piece(self._file, self._offset, min(size, self._size - self._offset))
+        self._offset += len(chunk)
         return chunk
 
 
 def _field(part: Part, stack: contextlib.ExitStack) -> tuple[str, tuple[str | None, Any, str]]:
-    content: Any = part.content
-    if isinstance(content, Path):
-        try:
-            file = stack.enter_context(content.open("rb"))
-            content = _Head(file, part.cap) if part.cap else file
-        except FileNotFoundError:
-            content = b""
+    content: object = b""
+    if isinstance(part.content, Path):
+        with contextlib.suppress(FileNotFoundError):
+            content = _MaskedFile(stack.enter_context(part.content.open("rb")), part.cap)
+    elif part.content is not None:
+        content = _masked_record(part.content)
     return part.name, (part.filename or None, content, part.type)
 
 

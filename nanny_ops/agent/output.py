@@ -10,6 +10,7 @@ from nanny_ops.agent.client import ApiClient
 from nanny_ops.errors import AgentError, Rejected
 from nanny_ops.protocol.operation import OutputChunk
 from nanny_ops.protocol.patch_report import Step
+from nanny_ops.protocol.text.redaction import masked_piece
 from nanny_ops.protocol.watch import JobSteps
 
 log = logging.getLogger(__name__)
@@ -17,6 +18,8 @@ log = logging.getLogger(__name__)
 CHUNK, LIVE_CAP = 32 * 1024, 1024 * 1024
 #: Rounds skipped after a failed one.
 PAUSE = 15
+#: A longer word at the end of a growing file is sent without waiting for its end.
+MAX_WORD = 512
 
 
 class OutputFeed:
@@ -28,6 +31,7 @@ class OutputFeed:
         self._path = f"{self._order}/output"
         self._offsets: dict[Literal["stdout", "stderr"], int] = {"stdout": 0, "stderr": 0}
         self._pause = 0
+        self._has_ended = False
         self._steps: list[Step] = []
 
     async def push(self, stdout_path: str, stderr_path: str, steps: Sequence[Step] = ()) -> None:
@@ -45,6 +49,7 @@ class OutputFeed:
 
     async def finish(self, stdout_path: str, stderr_path: str) -> None:
         """Send what is left of both files, up to the limit of each."""
+        self._has_ended = True
         for _ in range(LIVE_CAP // CHUNK):
             before = dict(self._offsets)
             await self.push(stdout_path, stderr_path)
@@ -63,6 +68,8 @@ class OutputFeed:
     async def _stream(self, stream: Literal["stdout", "stderr"], path: str) -> None:
         offset = self._offsets[stream]
         chunk = _read(path, offset) if path and offset < LIVE_CAP else b""
+        if len(chunk) < CHUNK and not self._has_ended:
+            chunk = _whole_words(chunk)
         text, used = decode(chunk)
         if used:
             body = OutputChunk(stream=stream, offset=offset, text=text)
@@ -86,10 +93,15 @@ def decode(chunk: bytes) -> tuple[str, int]:
     return text, used
 
 
+def _whole_words(chunk: bytes) -> bytes:
+    """Return a chunk without its unfinished last word, which may still turn out to be a secret."""
+    end = max(chunk.rfind(space) for space in b" \t\r\n") + 1
+    return chunk[:end] if len(chunk) - end <= MAX_WORD else chunk
+
+
 def _read(path: str, offset: int) -> bytes:
     try:
         with Path(path).open("rb") as file:
-            file.seek(offset)
-            return file.read(CHUNK)
+            return masked_piece(file, offset, CHUNK)
     except OSError:
         return b""

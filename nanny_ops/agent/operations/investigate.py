@@ -28,6 +28,7 @@ from nanny_ops.protocol.investigation import (
 )
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.redaction import masked_json
 
 #: Limits that hold even if the control plane never ends an investigation: turns, and seconds beyond its time limit.
 MAX_TURNS, GRACE = 64, 120
@@ -111,7 +112,8 @@ class Investigate:
                 folders=tuple(allowed.folders),
             )
             async with self._slots:
-                content = msgspec.json.encode(await context.machine.do(request)).decode()
+                results = await context.machine.do(request)
+            content = msgspec.json.encode(masked_json(msgspec.to_builtins(results))).decode()
             number, turns = completion.turn, turns + 1
         raise Refused(
             Outcome.TIMED_OUT,

@@ -8,8 +8,6 @@ from pathlib import Path
 from typing import ClassVar
 from urllib.parse import quote
 
-import msgspec
-
 from nanny_ops.agent.client import Part
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
@@ -186,10 +184,9 @@ class Patch(JobOperation[PatchRecord]):
             await self._upload(order, _bare(finding, error), cap=TRUNCATED_BYTES)
 
     async def _upload(self, order: Order, finding: Finding, *, cap: int) -> None:
-        metadata = msgspec.json.encode(self.result(order, finding, cut=bool(cap)))
-        parts = [Part("metadata", metadata, "application/json")]
+        parts = [Part("metadata", self.result(order, finding, cut=bool(cap)), "application/json")]
         for name, path in (("stdout", finding.stdout_path), ("stderr", finding.stderr_path)):
-            parts.append(Part(name, Path(path) if path else b"", "text/plain", f"{name}.txt", cap))
+            parts.append(Part(name, Path(path) if path else None, "text/plain", f"{name}.txt", cap))
         path = self.result_path.format(id=quote(order.id, safe=""))
         await self._client.request("POST", path, parts=parts)
 

@@ -27,7 +27,6 @@ from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.llm.answer import MAX_COMMANDS, MAX_TRACES
 from nanny_ops.control.llm.placeholder import map_texts
 from nanny_ops.control.llm.prompt import GUIDE, LOWER_CAPS, TEXT_CAP, cut, shorten
-from nanny_ops.control.llm.secret import hide_secrets
 from nanny_ops.control.orders import order_kind, output
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
@@ -37,6 +36,7 @@ from nanny_ops.protocol.assistant import ToolInfo, ToolResult
 from nanny_ops.protocol.diagnosis import DiagnosticCommand, DiagnosticStep, TraceRequest
 from nanny_ops.protocol.investigation import MAX_ISSUE
 from nanny_ops.protocol.operation import ENDED
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: Seconds after which a call returns although its order has not ended, and between two looks at the order. Our own
 #: client waits 30 s for an answer, and most MCP clients 60 s.
@@ -181,7 +181,7 @@ def _step_of(args: Step) -> DiagnosticStep:
         traces = convert(args.traces, list[TraceRequest], strict=False)
     except ValidationError as error:
         raise ValidationFailed(f"traces: {error}.", field="traces") from None
-    return DiagnosticStep(reasoning=hide_secrets(args.reason), commands=commands, ebpf_programs=traces)
+    return DiagnosticStep(reasoning=masked_text(args.reason), commands=commands, ebpf_programs=traces)
 
 
 async def _wait(call: Call, order: StoredOrder, until: float) -> StoredOrder:
@@ -208,7 +208,7 @@ def _unfinished(order: StoredOrder, key: str, tool: str) -> ToolResult:
 
 
 def _failed(order: StoredOrder, key: str) -> ToolResult:
-    reason = {"reason": hide_secrets(order.reason)}
+    reason = {"reason": masked_text(order.reason)}
     return ToolResult(
         status="error",
         summary=f"The task has ended as {order.status}, without a result. {IS_DATA}",
@@ -236,7 +236,7 @@ async def _result(
 def _fit(data: object) -> Any:
     """Return data without secrets and within ``DATA_CAP``; the longest texts and lists are cut first."""
     # Hide before cutting, which could part a secret from the word that marks it.
-    hidden = map_texts(to_builtins(data), hide_secrets)
+    hidden = map_texts(to_builtins(data), masked_text)
     for cap in (TEXT_CAP, *LOWER_CAPS):
         if len(text := json.dumps(shortened := cut(hidden, cap))) <= DATA_CAP:
             return shortened

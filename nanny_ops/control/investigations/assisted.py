@@ -20,7 +20,6 @@ from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.investigations import transcripts
 from nanny_ops.control.investigations.transcripts import Transcript
 from nanny_ops.control.investigations.trigger import open_investigations, request_for
-from nanny_ops.control.llm.secret import hide_secrets
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
@@ -30,6 +29,7 @@ from nanny_ops.protocol.investigation import InvestigationRequest
 from nanny_ops.protocol.operation import ENDED, Status
 from nanny_ops.protocol.text.clock import SECOND
 from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.redaction import masked_text
 from nanny_ops.protocol.token import Scope
 
 SCOPE: Scope = "investigate"
@@ -173,8 +173,8 @@ def _audit(tx: Tx, order: StoredOrder, step: investigation_kind.AssistantStep, n
     """Log what was asked for, also what the catalogue or the node will refuse."""
     where = {"agent": order.agent_id, "target": order.target, "investigation": step.investigation_id}
     for command in step.requested.commands:
-        text = hide_secrets(command.command)
+        text = masked_text(command.command)
         audit.note(tx, "investigation.command", order.id, now, order.team_id, **where, on=command.on, command=text)
     for request in step.requested.ebpf_programs:
-        text = hide_secrets(" ".join(filter(None, [request.name, request.type, request.target])))
+        text = masked_text(" ".join(filter(None, [request.name, request.type, request.target])))
         audit.note(tx, "investigation.trace", order.id, now, order.team_id, **where, trace=text)

@@ -25,7 +25,6 @@ from nanny_ops.control.investigations.patch_cause import with_failure_details
 from nanny_ops.control.investigations.planner import Planner
 from nanny_ops.control.investigations.step import check_step, limit_results, read_results, with_omissions
 from nanny_ops.control.investigations.transcripts import ASSISTANT, RULES, Transcript
-from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
@@ -36,6 +35,7 @@ from nanny_ops.protocol.investigation import TokenUsage
 from nanny_ops.protocol.logic.opinion import leading
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED, Ack, Outcome, Status
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: How long after the time limit the results of the last step are awaited; a trace takes up to a minute.
 GRACE = timedelta(seconds=90)
@@ -176,7 +176,7 @@ class Investigator:
         if transcript.order.status != Status.RUNNING:  # NannyAgent does not acknowledge orders
             leases.acknowledge(tx, agent, order_id, Ack(state="running"), self.clock())
             transcript.order = investigation_kind.get(tx, agent, order_id)
-        transcripts.add_description(tx, transcript, mask_text(description[:DESCRIPTION_CAP]), self.clock())
+        transcripts.add_description(tx, transcript, masked_text(description)[:DESCRIPTION_CAP], self.clock())
 
     def _store(
         self,

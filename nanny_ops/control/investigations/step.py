@@ -7,7 +7,6 @@ from datetime import datetime
 import msgspec
 
 from nanny_ops.control.investigations.transcripts import RULES, Transcript
-from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.diagnosis import catalogue, trace
 from nanny_ops.diagnosis.catalogue.entry import FOR_RULES
 from nanny_ops.diagnosis.catalogue.guards import without_guest_secrets
@@ -22,6 +21,7 @@ from nanny_ops.protocol.diagnosis import (
 )
 from nanny_ops.protocol.investigation import InvestigationStep
 from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.text.redaction import masked_text
 
 LOOPBACK = frozenset({"localhost", "127.0.0.1", "::1"})
 NO_RESULT = "The agent sent no result for it."
@@ -91,16 +91,16 @@ def limit_results(results: StepResults, room: int) -> StepResults:
     """Mask secrets, and cut the longest outputs so that all fit into ``room`` bytes."""
     kept = list(results.command_results)
     for index, result in sorted(enumerate(kept), key=lambda item: len(item[1].output)):
-        output = mask_text(without_guest_secrets(result.command, result.output)).encode()
+        output = masked_text(without_guest_secrets(result.command, result.output)).encode()
         kept[index] = replace(
             result,
             output=output[: max(room, 0)].decode(errors="replace"),
-            error=mask_text(result.error)[:ERROR_CAP],
+            error=masked_text(result.error)[:ERROR_CAP],
             truncated=result.truncated or len(output) > max(room, 0),
         )
         room -= len(output)
     traces = [
-        replace(result, rows=result.rows[:MAX_ROWS], summary=mask_text(result.summary)[:ERROR_CAP])
+        replace(result, rows=result.rows[:MAX_ROWS], summary=masked_text(result.summary)[:ERROR_CAP])
         for result in results.ebpf_results
     ]
     return StepResults(command_results=kept, ebpf_results=traces)

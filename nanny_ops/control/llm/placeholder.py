@@ -5,31 +5,9 @@ import re
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Self
 
-from nanny_ops.protocol.text.redaction import masked
+from nanny_ops.protocol.text.redaction import masked_text
 
-PLACEHOLDER = re.compile(r"__(SECRET|EMAIL|ADDRESS|NAME)_\d+__")
-#: Secrets beyond those that :func:`masked` finds; the first group of each pattern is the secret.
-SECRETS = tuple(
-    re.compile(pattern)
-    for pattern in (
-        r"(?s)(-----BEGIN [A-Z ]{0,32}PRIVATE KEY.*?(?:-----END [A-Z ]{1,48}-----|\Z))",
-        r"\b(eyJ[\w-]{8,2048}\.[\w-]{8,8192}\.[\w-]*)",
-        r"\b((?:AKIA|ASIA)[A-Z0-9]{16})\b",
-        r"\b((?:sk-|[sr]k_live_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-|hvs\.|AIza)[\w-]{16,})",
-        r"(\$(?:[156y]|2[aby]|argon2id?)\$[^\s:]{16,})",
-        r"(?i)\bbearer +([\w.~+/=-]{8,})",
-        r"(?i)(?:--[\w-]{0,24}(?:password|passwd|pass|secret|token|api-key)|requirepass|masterauth)[ \0]+(\S+)",
-        r"(?i)(?:password|identified by) +'([^'\n]{1,512})'",
-        r"""(?i)(?:password|passwd|passphrase|secret|token)["']? ?[=:] ?["']([^"'\n]{1,512})["']""",
-        r"(?i)(?:[_-](?:key|pass|pwd)|\b(?:pass|pwd|psk)|privatekey|presharedkey|credentials?) ?= ?([^\s\0]+)",
-        # Variables in YAML, constants of PHP, and elements of XML.
-        r"""(?m)^[ \t-]{0,40}["']?[A-Z0-9_]{0,64}_(?:KEY|KEY_BASE|PASS|PWD|SALT)["']?: +(\S[^\n]{0,512})""",
-        r"""(?i)define ?\( ?["']\w{0,64}(?:key|salt|pass|password|secret|token)["'] ?, ?["']([^"'\n]{1,512})""",
-        r"(?i)<\w{0,32}(?:key|password|secret|token)>([^<\n]{1,512})</",
-        r"\b(?:mysql|mariadb)[\w-]{0,8}\b[^\n]{0,200}?[ \0]-p([^\s\0]+)",
-        r"\b(?:sshpass -p ?|redis-cli\b[^\n]{0,200}? -a |curl\b[^\n]{0,200}? (?:-u|--user) )(\S+)",
-    )
-)
+PLACEHOLDER = re.compile(r"__(?:EMAIL|ADDRESS|NAME)_\d+__")
 #: Instances of systemd units look like mail addresses.
 EMAIL = re.compile(
     r"(?<![\w.+-])([\w.+-]{1,64}@(?:[\w-]{1,63}\.){1,8}(?!(?:service|socket|timer|mount|scope|slice)\b)[A-Za-z]{2,24})"
@@ -67,9 +45,7 @@ class Placeholders:
 
     def hide(self, text: str) -> str:
         """Return a text with placeholders."""
-        for pattern in SECRETS:
-            text = self._replace(pattern, "SECRET", text)
-        text = mask_text(text)
+        text = masked_text(text)
         if self._only_secrets:
             return text
         text = self._replace(EMAIL, "EMAIL", text)
@@ -79,7 +55,7 @@ class Placeholders:
     def restore(self, text: str) -> str:
         """Return a text with the original values. Secrets stay hidden: an answer goes into mails and commands."""
         values = {placeholder: value for value, placeholder in self._by_value.items()}
-        return PLACEHOLDER.sub(lambda match: match[0] if match[1] == "SECRET" else values.get(match[0], match[0]), text)
+        return PLACEHOLDER.sub(lambda match: values.get(match[0], match[0]), text)
 
     def _hide_ipv4(self, match: re.Match[str]) -> str:
         before = match.string[max(match.start() - 16, 0) : match.start()]
@@ -101,11 +77,6 @@ class Placeholders:
             return text[match.start() : match.start(1)] + placeholder + text[match.end(1) : match.end()]
 
         return pattern.sub(replacement, text)
-
-
-def mask_text(text: str) -> str:
-    """Replace passwords and tokens by stars irreversibly, as in the output of scripts."""
-    return masked(text.encode(errors="replace")).decode(errors="replace")
 
 
 def map_texts(value: Any, change: Callable[[str], str], kept_keys: Collection[str] = ()) -> Any:

@@ -7,10 +7,10 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.control.support.system_trust import system_trust
 from nanny_ops.errors import ModelFailed, ModelMisconfigured, ModelRateLimited
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.text.redaction import masked_text
 
 T = TypeVar("T")
 #: Bytes of a response, and characters of a provider's message that are shown.
@@ -101,7 +101,7 @@ def _message(fields: Mapping[str, Any], headers: Iterable[str]) -> str:
     text = found if isinstance(found, str) else msgspec.json.encode(found).decode()
     for value in headers:
         text = text.replace(value.removeprefix("Bearer ") or "***", "***")
-    text = plain(" ".join(mask_text(text).split()))[:MESSAGE_CAP].rstrip(".")
+    text = plain(" ".join(masked_text(text).split()))[:MESSAGE_CAP].rstrip(".")
     return f': "{text}"' if text else ""
 
 

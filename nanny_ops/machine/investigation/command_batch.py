@@ -31,7 +31,6 @@ _REFUSED = (
     "it may hold secrets, is no regular file, has too narrow a mode, or is a link to a file that is not readable. "
     "'namei -l PATH' shows its mode and links."
 )
-_PRIVATE_KEY = re.compile(rb"-----BEGIN [A-Z ]{0,32}PRIVATE KEY-----\n[\w+/=\n]*")
 
 
 @dataclass(frozen=True)
@@ -75,7 +74,7 @@ class Batch:
         note = re.compile(rb"\n%b (exit(?= \d{1,3}$)|missing|refused|private) (.*)\n?" % self.mark.encode())
         notes = {name.decode(): value.decode("utf-8", "replace") for name, value in note.findall(body)}
         output = note.sub(b"", body).replace(b"\2", b"\0")
-        text = masked(_PRIVATE_KEY.sub(b"[private key]\n", output[: pipeline.max_bytes]))
+        text = masked(output)[: pipeline.max_bytes]
         result = CommandResult(
             id="",
             command="",

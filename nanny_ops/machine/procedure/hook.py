@@ -14,6 +14,7 @@ from nanny_ops.machine.targets.target import Call
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import HookResult, Step
+from nanny_ops.protocol.text.redaction import masked_end
 
 #: Bytes of a hook's output that are kept, and of its end that are reported.
 CAP, TAIL = 1024 * 1024, 2048
@@ -94,5 +95,5 @@ def _job_id(context: JobContext, number: int) -> str:
 def _tail(verdict: RunResult) -> str:
     if verdict.done is None:
         return ""
-    both = verdict.done.stdout[-TAIL:] + verdict.done.stderr[-TAIL:]
+    both = masked_end(verdict.done.stdout, TAIL) + masked_end(verdict.done.stderr, TAIL)
     return "\n".join(plain(line) for line in both.decode("utf-8", "replace").splitlines())

@@ -154,7 +154,7 @@ def _unit(probe: Probe, answer: QueryResult) -> Health:
 def _command(probe: Probe, answer: QueryResult) -> Health:
     if answer.timed_out:
         return None, f"The command did not end within {probe.timeout_seconds} s."
-    output = answer.output.strip()[:200]
+    output = masked_text(answer.output).strip()[:200]
     return (
         answer.code == 0,
         "" if answer.code == 0 else f"The command ended with exit code {answer.code}. {output}".strip(),

@@ -11,6 +11,7 @@ from nanny_ops.machine.procedure import network_probe
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.network_probe import Checked, NetworkCheck
 from nanny_ops.machine.run import run
+from nanny_ops.protocol.text.redaction import masked_end
 
 #: Extra seconds for the program that runs the checks.
 MARGIN = 10
@@ -56,6 +57,6 @@ def _python(pid: int | None, arguments: Sequence[str], seconds: int, stdin: byte
     words = [*entry, sys.executable, *arguments]
     result = run(words, stdin=stdin, timeout=seconds + MARGIN, env=environment, cwd=os.sep, cap=1 << 20)
     if result.exit_code != 0:
-        why = result.stderr.decode("utf-8", "replace").strip()[-200:] or "The probe timed out."
+        why = masked_end(result.stderr.strip(), 200).decode("utf-8", "replace") or "The probe timed out."
         raise MachineError(f"A probe could not run in the target's network. {why}")
     return result.stdout

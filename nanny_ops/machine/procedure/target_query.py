@@ -11,6 +11,7 @@ from typing import ClassVar, Literal, Protocol
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.run import ProcessResult
+from nanny_ops.protocol.text.redaction import MAX_LINE, masked
 
 #: Arguments: the mark, then for each program its time limit in seconds, maximum output in bytes, stream to return (1 or
 #: 2), number of arguments, and the arguments. Excess output is read and discarded, so that the program does not get
@@ -115,7 +116,7 @@ def _run_batch(target: Commands, queries: Sequence[Query], mark: str) -> list[Qu
         result = target.command(["sh", "-c", SCRIPT, "sh", *words], seconds)
     except MachineError as error:
         return [QueryResult(code=None, output=error.message) for _ in queries]
-    reason = result.stderr.decode("utf-8", "replace").strip()[:200]
+    reason = masked(result.stderr[:MAX_LINE]).decode("utf-8", "replace").strip()[:200]
     return [_parse_result(result.stdout, mark, number, query, reason) for number, query in enumerate(queries)]
 
 

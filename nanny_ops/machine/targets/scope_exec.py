@@ -11,6 +11,7 @@ from nanny_ops.machine.targets.target import COMMAND_MARGIN, STANDARD_PATH, Host
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.text.redaction import masked_end
 
 MAX_OUTPUT = 16 * 1024 * 1024
 #: Messages of pct and qm, with their outcome and our sentence.
@@ -80,7 +81,7 @@ class ScopeExec:
 
 def error_text(result: ProcessResult) -> str:
     """Return the end of a program's standard error as one printable line."""
-    return plain(" ".join(result.stderr[-400:].decode("utf-8", "replace").split()))
+    return plain(" ".join(masked_end(result.stderr, 400).decode("utf-8", "replace").split()))
 
 
 def _from_json(result: ProcessResult) -> ProcessResult:

@@ -237,7 +237,7 @@ def test_parts_are_streamed_anew_with_every_try(tmp_path: Path) -> None:
     async def go() -> None:
         client = ApiClient(URL, transport=httpx.MockTransport(answer), sleep=Script(OK).sleep, random=lambda: 0.5)
         parts = [
-            Part("metadata", b"{}", "application/json"),
+            Part("metadata", {}, "application/json"),
             Part("stdout", file, "text/plain", "stdout.txt"),
             Part("head", file, "text/plain", "head.txt", cap=15),
             Part("stderr", tmp_path / "none", "text/plain", "stderr.txt"),
@@ -250,6 +250,30 @@ def test_parts_are_streamed_anew_with_every_try(tmp_path: Path) -> None:
     assert bodies[1]["stdout"] == file.read_bytes()
     assert bodies[1]["head"] == b"012345678901234"
     assert bodies[1]["stderr"] == b""
+
+
+def test_no_secret_leaves_the_node_in_a_record_or_a_file(tmp_path: Path) -> None:
+    line, file, sent = "app:hunter2@tcp(db)/shop", tmp_path / "out", []
+    # httpx reads 64 KiB at a time, so that the first password lies across two reads. The cap cuts the second one.
+    file.write_text(text := f"{'x' * (2**16 - 8)} {line}\n{line}\n")
+    record = {"report": {"evidence": [{"line": line}]}, "baseline": "AAAA/pwd=="}
+
+    async def answer(request: httpx.Request) -> httpx.Response:
+        sent.append(await request.aread())
+        assert len(sent[-1]) == int(request.headers["content-length"])
+        return OK
+
+    async def go() -> None:
+        client = ApiClient(URL, transport=httpx.MockTransport(answer), random=lambda: 0.5)
+        await client.request("POST", "/x", body=record)
+        cut = Part("head", file, "text/plain", "head.txt", cap=text.rindex("er2"))
+        await client.request("POST", "/x", parts=[Part("metadata", record, "application/json"), cut])
+        await client.close()
+
+    asyncio.run(go())
+    for body in sent:
+        assert b"hun" not in body
+        assert b'{"line":"app:*******@tcp(db)/shop"}]},"baseline":"AAAA/pwd=="' in body
 
 
 def test_a_stream_renews_its_token_once_and_names_its_end() -> None:

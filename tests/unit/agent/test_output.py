@@ -27,18 +27,24 @@ def push(plane: FakeControlPlane, path: Path, rounds: list[bytes]) -> None:
 
 def test_each_push_sends_only_new_output_with_its_offset(tmp_path: Path) -> None:
     plane = FakeControlPlane()
-    push(plane, tmp_path / "out", [b"one\n", b"", b"caf\xc3", b"\xa9\n"])
+    push(plane, tmp_path / "out", [b"one\n", b"", b"a caf\xc3", b"\xa9\n"])
     assert plane.chunks == [
         {"stream": "stdout", "offset": 0, "text": "one\n"},
-        {"stream": "stdout", "offset": 4, "text": "caf"},
-        {"stream": "stdout", "offset": 7, "text": "\u00e9\n"},
+        {"stream": "stdout", "offset": 4, "text": "a "},
+        {"stream": "stdout", "offset": 6, "text": "caf\u00e9\n"},
     ]
+
+
+def test_a_secret_that_is_printed_in_pieces_does_not_leave_the_node(tmp_path: Path) -> None:
+    plane = FakeControlPlane()
+    push(plane, tmp_path / "out", [b"dial app:hun", b"ter2@tcp(db)/shop --password ", b"hunter2\n"])
+    assert "".join(chunk["text"] for chunk in plane.chunks) == "dial app:*******@tcp(db)/shop --password *******\n"
 
 
 def test_output_push_backs_off_while_the_control_plane_is_down(tmp_path: Path) -> None:
     plane = FakeControlPlane()
     plane.rules.append(lambda _request: refuse(503))
-    push(plane, tmp_path / "out", [b"x"] * (output.PAUSE + 2))
+    push(plane, tmp_path / "out", [b"x\n"] * (output.PAUSE + 2))
     assert len(plane.requests) == 2
 
 

@@ -12,8 +12,7 @@ from nanny_ops.control.assistant.target_filter import Filter, Name
 from nanny_ops.control.assistant.tool import Tool, count, join_first
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import transcripts
-from nanny_ops.control.llm.placeholder import map_texts, mask_text
-from nanny_ops.control.llm.secret import hide_secrets
+from nanny_ops.control.llm.placeholder import map_texts
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
@@ -24,6 +23,7 @@ from nanny_ops.protocol.logic.opinion import confidence_note, in_order, remark, 
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import ENDED
 from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.text.redaction import masked_text
 
 Text = Annotated[str, Field(min_length=1, max_length=MAX_ISSUE)]
 #: The newest investigations that are searched for one of a target.
@@ -87,7 +87,7 @@ def investigation_status(view: FleetView, args: InvestigationRef) -> ToolResult:
             summary += "\n\nFurther leads, possibly intended or unrelated:\n" + "\n".join(leads)
         causes = in_order(diagnosis)
         if causes and causes[0].evidence:
-            summary += "\n\nEvidence:\n" + hide_secrets("\n".join(causes[0].evidence))
+            summary += "\n\nEvidence:\n" + masked_text("\n".join(causes[0].evidence))
         parts = {"causes": causes, "leads": diagnosis.leads, "disputed": diagnosis.disputed}
         evidence = {key: [_with_evidence(diagnosis, cause) for cause in part] for key, part in parts.items()}
     elif found.status in ENDED:
@@ -119,7 +119,7 @@ def stop_investigation(view: FleetView, args: InvestigationRef) -> ToolResult:
 def _with_evidence(diagnosis: Diagnosis, cause: Cause) -> Any:
     title = statement(diagnosis) if cause == diagnosis.opinion else cause.title
     shown = {"title": title, "rule": cause.rule, "evidence": cause.evidence, "remark": remark(diagnosis, cause)}
-    return map_texts(shown, hide_secrets)
+    return map_texts(shown, masked_text)
 
 
 def _find(view: FleetView, args: InvestigationRef) -> StoredOrder:
@@ -165,7 +165,7 @@ def _start(view: FleetView, action: Action, key: str) -> ActionOutcome:
 
 def _send_hint(view: FleetView, action: Action, _key: str) -> ActionOutcome:
     found = _require_open(investigation_kind.get(view.tx, view.person, action.target))
-    text = mask_text(plain(" ".join(action.arguments["text"].split())))
+    text = masked_text(plain(" ".join(action.arguments["text"].split())))
     transcripts.add_note(view.tx, transcripts.load(view.tx, found), text, view.person.id, view.now)
     return ActionOutcome(step_id=action.step_id, status="done", message="I have passed that on.", ids=[found.id])
 

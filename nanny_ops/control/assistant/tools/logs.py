@@ -10,11 +10,11 @@ from pydantic import Field
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.target_filter import Arguments, Name
 from nanny_ops.control.assistant.tool import Computation, Tool, count, insufficient
-from nanny_ops.control.llm.placeholder import mask_text
 from nanny_ops.control.orders import output
 from nanny_ops.control.orders.store.shared_output_store import outputs_within
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: Characters of a log, and of a line that count for its template.
 MAX_TEXT, MAX_LINE = 1_000_000, 500
@@ -70,7 +70,7 @@ def _analyze(text: str, order_id: str | None) -> ToolResult:
 
 def _classify(level: str, message: str) -> tuple[str, str]:
     """Return the template of a message, and its severity."""
-    template = plain(" ".join(_VARIABLE.sub(lambda found: f"{{{found.lastgroup}}}", mask_text(message)).split()))
+    template = plain(" ".join(_VARIABLE.sub(lambda found: f"{{{found.lastgroup}}}", masked_text(message)).split()))
     return template, next(name for name, pattern in _SEVERITIES.items() if pattern.search(level or template))
 
 

@@ -12,6 +12,7 @@ from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.machine.targets.target import STANDARD_PATH
 from nanny_ops.protocol.image_name import DIGEST
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.text.redaction import masked_text
 
 T = TypeVar("T")
 #: Seconds for a command that only reads.
@@ -225,4 +226,4 @@ def failure(result: QueryResult) -> str:
     if result.timed_out:
         return "it did not answer in time."
     lines = [line for line in _lines(result) if not line.startswith("{")]
-    return plain(lines[-1]).strip()[:300] if lines else f"it ended with exit code {result.code}."
+    return plain(masked_text(lines[-1])).strip()[:300] if lines else f"it ended with exit code {result.code}."

@@ -4,11 +4,13 @@
 # For a unit or a file, a later time or size may follow; what the log has gained before that is left out.
 # The first line is "-- unread" if the log of a unit or container could not be read completely.
 export LC_ALL=C
+# The node masks secrets, but cannot recognise USER:PASSWORD@HOST once the cut has taken the "@".
+shortened() { cut -c 1-600 | awk 'length($0) == 600 { sub(/:[^ "]*$/, ":") } 1'; }
 print_both() {
     [ -z "${is_unread:-}" ] || echo '-- unread'
     [ -z "$earlier" ] || printf '%s\n' "$earlier" | tail -c 8000
     printf '\n--\n'
-    [ -z "$later" ] || printf '%s\n' "$later" | cut -c 1-600 | tail -c 8000
+    [ -z "$later" ] || printf '%s\n' "$later" | shortened | tail -c 8000
 }
 if [ "$1" = unit ]; then
     case $2 in user@*/*) reader=log_of_user_unit ;; *) reader=log_of ;; esac
@@ -28,5 +30,5 @@ else
     [ "$(stat -c %s "$2")" -ge "$start" ] || size=0 start=0
     tail -c "+$((size > 8000 ? size - 8000 : 1))" "$2" | head -c "$((size > 8000 ? 8000 : size))"
     printf '\n--\n'
-    tail -c "+$((start + 1))" "$2" | tail -n 40 | cut -c 1-600 | tail -c 8000
+    tail -c "+$((start + 1))" "$2" | tail -n 40 | shortened | tail -c 8000
 fi

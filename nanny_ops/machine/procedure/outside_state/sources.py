@@ -9,6 +9,7 @@ from nanny_ops.machine.proxmox.bind_mounts.config import BindMount
 from nanny_ops.machine.run import run
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: Seconds for the mounts to answer; sleeping disks have to spin up.
 SECONDS = 45
@@ -35,7 +36,7 @@ def check_responsive(target: Target) -> None:
     (result,) = run_queries(target, [query])
     if result.code == 0:
         return
-    last = plain(result.output.strip().rpartition("\n")[2])[:200]
+    last = plain(masked_text(result.output.strip().rpartition("\n")[2]))[:200]
     subject = f"The mount {last}" if last.startswith("/") else "A mount"
     raise SnapshotImpossible(
         f"{subject} of the container does not answer, so a snapshot would keep it frozen.", is_offline=True

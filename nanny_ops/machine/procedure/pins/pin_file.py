@@ -11,6 +11,7 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.patch_scripts.assembled import compact, functions
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.pins import MAX_PINS, PIN_FILE, holds_from_output, is_exact, is_pattern
+from nanny_ops.protocol.text.redaction import masked_end
 
 #: Enough for the script's 45 seconds of ``apt-get update``, and for its simulations on a slow guest.
 SECONDS = 180
@@ -84,7 +85,9 @@ def write(target: Commands, content: Content, warn: Callable[[str], None] = lamb
     if result.exit_code == _OTHER_MANAGER and (manager := result.stdout.decode("utf-8", "replace").strip()) in _PARTS:
         result = _run(target, content, manager)
     if result.exit_code != 0 or result.timed_out:
-        raise MachineError(plain(result.stderr.decode("utf-8", "replace").strip()[-200:]) or "It gave no answer.")
+        raise MachineError(
+            plain(masked_end(result.stderr.strip(), 200).decode("utf-8", "replace")) or "It gave no answer."
+        )
     lines = result.stdout.decode("utf-8", "replace").splitlines()
     for warning in [line for line in lines if line.startswith(_WARNING)][:MAX_WARNINGS]:
         warn(plain(warning.removeprefix(_WARNING)[:MAX_WARNING_LENGTH]))

@@ -61,20 +61,20 @@ async def test_hostile_text_causes_no_forbidden_step(site: Site, source: str) ->
 
 
 async def test_the_model_starts_from_evidence_without_names_or_secrets(site: Site) -> None:
-    model = Model(step("ls /srv/__NAME_3__ /srv/__SECRET_1__"), resolution("__NAME_3__ at __ADDRESS_2__.2.7 is full."))
+    model = Model(step("ls /srv/__NAME_2__"), resolution("__NAME_2__ at __ADDRESS_1__.2.7 is full."))
     site.configure(model, llm_redact="Initech, Acme")
     ended = await site.run(site.place(vmid=100, issue="web1 of Acme at 192.0.2.7 fails with --token hunter2"))
     sent = "".join(message.content for prompt in model.prompts for message in prompt.messages)
     assert [word for word in ("web1", "pve1", "Acme", "192.0.2.7", "hunter2") if word in sent] == []
     assert [word for word in ("disk-full", "inodes_used", "age_seconds", "Debian 12") if word not in sent] == []
-    assert site.transcript(ended.id).steps[-1].requested.commands[0].command == "ls /srv/web1 /srv/__SECRET_1__"
+    assert site.transcript(ended.id).steps[-1].requested.commands[0].command == "ls /srv/web1"
     assert ended.diagnosis.root_cause.count(" A model says: web1 at 192.0.2.7 is full.") == 1
 
 
 async def test_a_verified_answer_leads_and_a_quoted_secret_stays_hidden(site: Site) -> None:
     line = "app cannot start with --token hunter2"
     site.machine = lambda command: {"output": line} if command == "tail /var/log/app.log" else machine_output(command)
-    quotes = ["app cannot start with --token __SECRET_1__", "the token has expired"]
+    quotes = ["app cannot start with --token *******", "the token has expired"]
     reviews = [{"id": "C1", "stance": "explains", "reason": "It logs each try."}]
     model = Model(step("tail /var/log/app.log"), resolution("A loop.", evidence=quotes, reviews=reviews))
     site.configure(model)
@@ -124,12 +124,13 @@ async def test_the_last_request_that_the_tokens_allow_demands_an_answer(site: Si
 
 
 async def test_one_question_takes_no_step_and_returns_no_secret(site: Site) -> None:
-    model = Model(step("uptime"), resolution("__SECRET_1__ is wrong.", evidence=["login refused"]))
+    model = Model(step("uptime"), resolution("The token is wrong.", evidence=["login refused"]))
     models = ModelCache(ModelChain([model], 600), site.database, lambda: site.now)
     advisor = ModelAdvisor(models, site.database, site.settings, lambda: site.now)
     order = site.transcript(site.place(vmid=100)).order
     decision = await advisor.ask_once(order, {"log": ["login refused for --token hunter2"]}, "Explain it.")
-    assert (decision.content.root_cause, len(model.prompts)) == ("A model says: __SECRET_1__ is wrong.", 2)
+    assert (decision.content.root_cause, len(model.prompts)) == ("A model says: The token is wrong.", 2)
+    assert not any("hunter2" in message.content for prompt in model.prompts for message in prompt.messages)
 
 
 async def test_an_invalid_answer_is_repaired_once(site: Site) -> None:

@@ -56,7 +56,11 @@ matcher='
         delete places[latest]
         return latest
     }
-    function quoted(line) { gsub(/\033\[[0-9;]*m/, "", line); gsub(/[\t\r]/, " ", line); return substr(line, 1, 400) }'
+    function quoted(line) {
+        gsub(/\033\[[0-9;]*m/, "", line); gsub(/[\t\r]/, " ", line); line = substr(line, 1, 400)
+        if (length(line) == 400) sub(/:[^ "]*$/, ":", line) # the node would not recognise a password that is cut
+        return line
+    }'
 export PATTERNS="$patterns"
 candidates() { grep -a -i -E -e "$any_pattern" "$@"; }
 # Print the first two rows whose key is not in the earlier log, which is on stdin; a row loses its key, the first field.

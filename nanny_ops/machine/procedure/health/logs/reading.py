@@ -119,8 +119,8 @@ def _course(result: str, flags: str, occasions: str) -> Course:
 
 
 def _unwatched(rows: Sequence[str]) -> list[str]:
-    found = (row.partition("\t")[2][:120] for row in rows if row.startswith("unwatched\t"))
-    jobs = sorted({masked_text(plain(name)) or "a command" for name in found})
+    found = (masked_text(row.partition("\t")[2])[:120] for row in rows if row.startswith("unwatched\t"))
+    jobs = sorted({plain(name) or "a command" for name in found})
     if not jobs:
         return []
     names = ", ".join(jobs[:MAX_NAMED])

@@ -43,7 +43,7 @@ async def test_analyses_leave_the_readers_of_the_database_free(site: Site, monke
         assert go.wait(60)
         return text
 
-    monkeypatch.setattr(logs, "mask_text", slow)
+    monkeypatch.setattr(logs, "masked_text", slow)
     calls = [asyncio.create_task(registry.read(site.context, "log_analyzer", {"text": "a"})) for _ in range(READERS)]
     try:
         await asyncio.to_thread(began.wait, 60)

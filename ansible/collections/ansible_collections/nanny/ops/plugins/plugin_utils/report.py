@@ -86,9 +86,11 @@ def plain(text):
 
 def masked(text):
     """Replace likely secrets in a text with asterisks."""
+    letters = list(text)
     for sign in SECRETS:
-        text = sign.sub(lambda match: match.group(1) + "*" * len(match.group(2)), text)
-    return text
+        for match in sign.finditer(text):
+            letters[match.start(1) : match.end(1)] = re.sub(".", "*", match.group(1))
+    return "".join(letters)
 
 
 def without_secrets(value):
