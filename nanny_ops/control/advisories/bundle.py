@@ -14,7 +14,6 @@ from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.feeds import feed as advisory_feed
 from nanny_ops.control.advisories.feeds.feed import Feed
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
-from nanny_ops.control.support import outbound
 from nanny_ops.errors import ServiceFailed, ServiceTimeout, ValidationFailed
 from nanny_ops.protocol.cve import MANIFEST, BundledFeed
 from nanny_ops.protocol.text.clock import now, stamp
@@ -46,9 +45,8 @@ async def write(target: IO[bytes], feeds: Sequence[Feed], mirror: str, report: C
     with zipfile.ZipFile(target, "w", zipfile.ZIP_DEFLATED) as archive:
         for feed in feeds:
             with tempfile.TemporaryFile() as file:
-                url = feed_catalogue.address_of(feed, mirror)
                 try:
-                    await outbound.download(url, file, cap=feed.cap, validators={}, network=refresh.NETWORK)
+                    await refresh.download(feed, mirror, file, refresh.NETWORK)
                     advisory_feed.parse(feed, file)
                 except (ValidationFailed, ServiceFailed, ServiceTimeout) as error:
                     report(feed, error.message)

@@ -88,16 +88,14 @@ class Refresher:
             await self.database.write(lambda tx: _store(tx, feed, digest, parsed, delivery, self.clock()))
 
     async def _fetch(self, feed: Feed, stored: StoredFeed, *, force: bool) -> None:
-        url = feed_catalogue.address_of(feed, self.settings.advisory_mirror)
-        known = stored.validators if stored.source == outbound.origin(url) else {}
         network = replace(self.network, proxy="" if self.settings.advisory_mirror else self.settings.advisory_proxy)
         with tempfile.TemporaryFile(dir=self.settings.data_dir) as file:
-            validators = await outbound.download(url, file, cap=feed.cap, validators=known, network=network)
+            source, validators = await download(feed, self.settings.advisory_mirror, file, network, stored)
             now = self.clock()
             if validators is None:
                 await self.database.write(partial(_change, name=feed.name, fetched_at=now, error=""))
             else:
-                delivery = Delivery(source=outbound.origin(url), fetched_at=now, validators=validators, force=force)
+                delivery = Delivery(source=source, fetched_at=now, validators=validators, force=force)
                 await self.take(feed, file, delivery)
 
     def _due(self, tx: Tx, *, at_once: bool) -> list[Feed]:
@@ -116,6 +114,26 @@ class Refresher:
         # The error stays if this process ends meanwhile, so that the next attempt is made soon.
         feed_store.put(tx, replace(stored, tried_at=self.clock(), error="The last attempt has not finished."))
         return stored
+
+
+async def download(
+    feed: Feed, mirror: str, file: IO[bytes], network: outbound.Network, stored: StoredFeed | None = None
+) -> tuple[str, dict[str, str] | None]:
+    """Write a feed from the first of its addresses that answers; return that origin, and as ``outbound.download``.
+
+    Raises the error of the first address if all fail.
+    """
+    failures = []
+    for url in feed_catalogue.addresses_of(feed, mirror):
+        source = outbound.origin(url)
+        known = stored.validators if stored and stored.source == source else {}
+        file.seek(0)
+        file.truncate()
+        try:
+            return source, await outbound.download(url, file, cap=feed.cap, validators=known, network=network)
+        except (ServiceFailed, ServiceTimeout) as error:
+            failures.append(error)
+    raise failures[0]
 
 
 def _parse(feed: Feed, file: IO[bytes]) -> _Parsed:

@@ -48,6 +48,6 @@ def named(name: str) -> Feed:
     )
 
 
-def address_of(feed: Feed, mirror: str) -> str:
-    """Return the URL of a feed; with a mirror nothing else is contacted."""
-    return f"{mirror.rstrip('/')}/{feed.file}" if mirror else feed.url
+def addresses_of(feed: Feed, mirror: str) -> list[str]:
+    """Return the URLs of a feed in the order in which they are tried; with a mirror nothing else is contacted."""
+    return [f"{mirror.rstrip('/')}/{feed.file}"] if mirror else [feed.url, *feed.other_urls]

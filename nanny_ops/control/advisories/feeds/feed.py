@@ -122,6 +122,8 @@ class Feed:
     read: Callable[[Document, Content], None]
     #: Whether it changes so often that a month without a change means a mirror that has stopped.
     is_busy: bool = True
+    #: The publisher's other addresses, which are tried if ``url`` fails.
+    other_urls: tuple[str, ...] = ()
 
 
 def parse(feed: Feed, file: IO[bytes]) -> Content:

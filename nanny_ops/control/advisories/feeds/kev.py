@@ -20,4 +20,6 @@ def _read(document: Document, content: Content) -> None:
 
 
 URL = "https://www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json"
-FEED = Feed("kev", URL, "kev.json", 10 * MB, _read)
+#: CISA's own copy. Its web site refuses the networks of some hosting providers.
+COPY = "https://raw.githubusercontent.com/cisagov/kev-data/main/known_exploited_vulnerabilities.json"
+FEED = Feed("kev", URL, "kev.json", 10 * MB, _read, other_urls=(COPY,))

@@ -12,12 +12,13 @@ import httpx
 import pytest
 
 from nanny_ops.control.advisories import query as advisory_query
+from nanny_ops.control.advisories import refresh
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.feeds import feed as advisory_feed
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support import outbound
-from nanny_ops.errors import ValidationFailed
+from nanny_ops.errors import ServiceFailed, ValidationFailed
 from nanny_ops.protocol.cve import AdvisoryFeed
 from tests.fakes import advisory_feeds as feeds
 from tests.fakes.advisory_feeds import fixed
@@ -180,6 +181,20 @@ def test_a_kernel_of_ubuntu_may_be_larger_than_an_entry(monkeypatch: pytest.Monk
 
 def test_epss_is_fetched_from_its_present_host() -> None:
     assert httpx.URL(feed_catalogue.named("epss").url).host == "epss.empiricalsecurity.com"
+
+
+def test_exploited_cves_come_from_the_copy_if_the_web_site_refuses_the_network() -> None:
+    def answer(request: httpx.Request) -> httpx.Response:
+        return httpx.Response(403) if request.url.port == 1 else httpx.Response(200, content=GOOD["kev"])
+
+    file, network = io.BytesIO(), outbound.Network(transport=httpx.MockTransport(answer))
+    (copy,) = feed_catalogue.named("kev").other_urls
+    assert "/cisagov/kev-data/" in copy
+    feed = replace(feed_catalogue.named("kev"), url="http://127.0.0.1:1/", other_urls=("http://127.0.0.1:2/",))
+    assert asyncio.run(refresh.download(feed, "", file, network))[0] == "http://127.0.0.1:2"
+    assert advisory_feed.parse(feed, file).facts[A].exploited
+    with pytest.raises(ServiceFailed, match="403"):
+        asyncio.run(refresh.download(feed, "http://127.0.0.1:1/mirror", file, network))
 
 
 def test_the_publishers_are_asked_through_the_proxy_and_a_mirror_directly(site: CveSite) -> None:
