@@ -1,5 +1,6 @@
 """Schedules and their runs as the API shows them."""
 
+import shlex
 from dataclasses import replace
 from datetime import datetime
 from typing import cast
@@ -16,6 +17,7 @@ from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import own_window, snapshot_clash, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.windows import occurrence, rhythm
 from nanny_ops.protocol.logic.remedy import lacks_protection
 from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRequest, ScheduleRun
@@ -87,11 +89,20 @@ def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
 
 
 def with_gains(schedule: schedule_store.Schedule, shown: Schedule) -> Schedule:
-    """Return a schedule with a warning about the safeguards that a migration has added; a change removes the mark."""
-    words = {"protect": "a snapshot or backup", "probes": "the health check"}
-    gained = " and ".join(words[name] for name in schedule.request.get("gained", ()))
-    note = f"The upgrade of nanny-ops added {gained} to this schedule. Its targets, times and reboots are unchanged."
-    return replace(shown, warnings=[*(shown.warnings or ()), note]) if gained else shown
+    """Return a schedule with warnings about what a migration has changed; a change of the schedule removes them."""
+    words = {"protect": "a snapshot or backup", "probes": "the health check", "downgrades": "automatic downgrades"}
+    notes = []
+    if gained := join_names([words[name] for name in schedule.request.get("gained", ())]):
+        notes.append(
+            f"The upgrade of nanny-ops added {gained} to this schedule. Its targets, times and reboots are unchanged."
+        )
+    if schedule.request.get("declined_downgrades"):
+        notes.append(
+            "Automatic downgrades were switched off for this schedule, so it saves no packages since the upgrade of "
+            "nanny-ops. A downgrade keeps the data that a rollback discards; to allow downgrades, run "
+            f"'{shlex.join(['nanny-ops', 'schedule', 'change', shown.name, '--save-packages'])}'."
+        )
+    return replace(shown, warnings=[*(shown.warnings or ()), *notes]) if notes else shown
 
 
 def _is_unprotected(terms: ScheduleRequest) -> bool:

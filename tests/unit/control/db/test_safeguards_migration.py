@@ -18,6 +18,18 @@ WATCHED = {"mode": "apply", "restart_services": True, "probes": [{"kind": "servi
 CHECKED = {"mode": "apply", "protect": "require-backup", "probes": [{"kind": "tcp", "port": 80}]}
 
 
+def migrated(night: ScheduledFleet, request: dict[str, Any]) -> schedule_store.Schedule:
+    night.add()
+    key, database = night.show().id, night.database
+    with database.engine.begin() as connection:
+        config = schema._config()
+        config.attributes["connection"] = connection
+        command.downgrade(config, "0065")
+        connection.execute(update(schedules).values(request=request))
+    schema.upgrade(database)
+    return database.write_now(lambda tx: schedule_store.get(tx, key))
+
+
 @pytest.mark.parametrize(
     ("terms", "halt_on", "protect", "probes"),
     [
@@ -36,15 +48,8 @@ CHECKED = {"mode": "apply", "protect": "require-backup", "probes": [{"kind": "tc
 def test_a_schedule_gains_what_its_owner_has_not_switched_off(
     night: ScheduledFleet, terms: dict[str, Any], halt_on: str, protect: str, probes: list[str]
 ) -> None:
-    night.add()
-    key, database, before = night.show().id, night.database, asdict(schedule_request(**terms))
-    with database.engine.begin() as connection:
-        config = schema._config()
-        config.attributes["connection"] = connection
-        command.downgrade(config, "0065")
-        connection.execute(update(schedules).values(request=before | {"halt_on": halt_on}))
-    schema.upgrade(database)
-    stored = database.write_now(lambda tx: schedule_store.get(tx, key))
+    before = asdict(schedule_request(**terms))
+    stored = migrated(night, before | {"halt_on": halt_on})
     after = stored.definition
     assert (after.policy.protect, [probe.kind for probe in after.policy.probes]) == (protect, probes)
     assert asdict(after) | {"policy": None} == before | {"policy": None}
@@ -52,3 +57,24 @@ def test_a_schedule_gains_what_its_owner_has_not_switched_off(
     assert changed <= {"protect", "backup_storage", "probes", "optional_safeguards"}
     assert after.policy.optional_safeguards is (probes == ["services"] and bool(changed))
     assert ("upgrade" in str(schedule_view.with_gains(stored, night.show()).warnings)) is bool(changed)
+
+
+@pytest.mark.parametrize(
+    ("terms", "auto_downgrade", "saves", "warns"),
+    [
+        ({"rings": CANARY}, False, False, "--save-packages"),
+        ({"rings": CANARY}, True, True, ""),
+        ({"rings": CANARY, "policy": WATCHED | {"rollback": "never"}}, False, True, ""),
+        ({"maintenance": {"remove_snapshots": True}}, False, True, ""),
+        ({}, False, True, "automatic downgrades to this schedule"),
+    ],
+)
+def test_a_schedule_without_automatic_downgrades_keeps_that_choice_or_says_that_it_has_gained_them(
+    night: ScheduledFleet, terms: dict[str, Any], auto_downgrade: bool, saves: bool, warns: str
+) -> None:
+    before = asdict(schedule_request(**terms)) | {"halt_on": "verdict"}
+    before["policy"] |= {"auto_downgrade": auto_downgrade, "save_packages": True}
+    stored = migrated(night, before)
+    assert stored.definition.policy.save_packages is saves
+    said = [one for one in schedule_view.with_gains(stored, night.show()).warnings or () if "downgrade" in one]
+    assert [warns in one for one in said] == [True] * bool(warns)

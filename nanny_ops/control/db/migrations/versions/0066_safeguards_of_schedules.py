@@ -1,4 +1,7 @@
-"""Schedules that install gain the snapshot and the health check, unless their owner has switched those off."""
+"""Schedules that install gain the snapshot and the health check, unless their owner has switched those off.
+
+A schedule whose owner has switched the automatic downgrade off stops saving packages, which now has that effect.
+"""
 
 import logging
 from typing import Any
@@ -20,13 +23,19 @@ MAX_PROBES = 64
 def upgrade() -> None:
     execute = op.get_bind().execute
     for key, name, request in execute(sa.select(SCHEDULES)).all():
-        gains = _gains(request)
-        policy = request["policy"]
+        policy, had_defaults = request["policy"], _had_defaults(request)
+        gains = {} if had_defaults else _gains(request)
         # NannyAgent refused a schedule that asked for either; the others keep its guests.
         was_bare = policy.get("protect", "none") == "none" and not policy.get("probes")
         request["policy"] = policy | gains | {"optional_safeguards": bool(gains) and was_bare}
+        added = [field for field in ("protect", "probes") if field in gains]
+        if _would_begin_to_downgrade(request):
+            if had_defaults:
+                request["policy"]["save_packages"], request["declined_downgrades"] = False, True
+            else:
+                added.append("downgrades")
         request.pop("halt_on", None)
-        if added := [field for field in ("protect", "probes") if field in gains]:
+        if added:
             request["gained"] = added
             log.warning("The schedule %r has gained these safeguards: %s", name, ", ".join(added))
         execute(sa.update(SCHEDULES).where(SCHEDULES.c.id == key).values(request=request))
@@ -34,7 +43,7 @@ def upgrade() -> None:
 
 def _gains(request: dict[str, Any]) -> dict[str, Any]:
     policy, found = request["policy"], dict[str, Any]()
-    if policy["mode"] != "apply" or _had_defaults(request):
+    if policy["mode"] != "apply":
         return found
     if policy.get("protect", "none") == "none" and request.get("maintenance") is None:
         found |= {"protect": "prefer-snapshot", "backup_storage": policy.get("backup_storage") or "@auto"}
@@ -42,6 +51,13 @@ def _gains(request: dict[str, Any]) -> dict[str, Any]:
     if len(probes) < MAX_PROBES and all(probe["kind"] != "services" for probe in probes):
         found["probes"] = [*probes, {"kind": "services"}]
     return found
+
+
+def _would_begin_to_downgrade(request: dict[str, Any]) -> bool:
+    policy = request["policy"]
+    if policy.get("auto_downgrade") is not False or request.get("maintenance") is not None:
+        return False
+    return policy["mode"] == "apply" and policy.get("rollback") != "never" and policy.get("save_packages", True)
 
 
 def _had_defaults(request: dict[str, Any]) -> bool:
@@ -61,4 +77,5 @@ def downgrade() -> None:
     for key, _, request in execute(sa.select(SCHEDULES)).all():
         request["policy"].pop("optional_safeguards", None)
         request.pop("gained", None)
+        request.pop("declined_downgrades", None)
         execute(sa.update(SCHEDULES).where(SCHEDULES.c.id == key).values(request=request | {"halt_on": "verdict"}))
