@@ -26,8 +26,8 @@ from nanny_ops.control.holds.store import hold_store
 from nanny_ops.control.holds.store.hold_store import HeldPackage
 from nanny_ops.control.installation import announcement
 from nanny_ops.control.installation.problem import Problem
+from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.pause import switch
-from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import DatabaseUnreachable
 from nanny_ops.protocol.exclusion import TAG
@@ -102,15 +102,19 @@ def after_report(tx: Tx, agent: HostAgent, report: InventoryReport, now: datetim
 def _pause_and_tell(tx: Tx, backup: str, ended_by_team: dict[str, list[str]], now: datetime) -> None:
     title = f"The control plane was restored to {backup}, and all changes are paused"
     for team_id in team_store.every(tx):
-        switch.begin(tx, StoredPause(team_id, f"the control plane was restored to {backup}", "", now, None))
+        earlier = switch.add_reason(tx, team_id, f"the control plane was restored to {backup}", now)
         ended = ended_by_team.get(team_id)
         lost = "Later changes of holds, exclusions, windows, schedules and accounts are lost."
         cause = f"{lost} {sentence(ended) if ended else 'Check them, and repeat what is missing.'}"
+        if earlier is not None:
+            cause += f" An earlier pause was in force, and resuming ends that pause too: {earlier.text}"
         problem = Problem(code="restored", tone="warn", title=title, cause=cause, advice=switch.HOW_TO_END)
         announcement.emit(tx, team_id, [problem], now)
 
 
 def _newer(tx: Tx, team_id: str, since: datetime, now: datetime) -> Iterator[str]:
+    if (pause := pause_store.of_team(tx, team_id, now)) and pause.created_by and pause.created_at >= since:
+        yield f"the pause by {pause.created_by}{pause.reason and f' ({pause.reason})'}"
     for guest in selection_store.maybe_excluded(tx, [team_id], TAG):
         exclusion = stored_exclusion.in_effect(guest.exclusion, now)
         if exclusion is not None and parse_stamp(exclusion.created_at) >= since:

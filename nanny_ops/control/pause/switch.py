@@ -1,5 +1,6 @@
 """Begin and end a pause, and refuse what it forbids."""
 
+from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.accounts import audit
@@ -13,6 +14,7 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.action import Action, Advice
 from nanny_ops.protocol.pause import PauseRequest
 from nanny_ops.protocol.text.clock import parse_stamp, stamp_optional
+from nanny_ops.protocol.text.local_times import moment
 
 HOW_TO_END = Advice.of("To allow changes again, run ", Action.END_PAUSE(), ".")
 
@@ -29,16 +31,31 @@ def pause(tx: Tx, person: Person, request: PauseRequest, now: datetime) -> None:
         old = pause_store.of_team(tx, team_id, now)
         new = StoredPause(team_id, reason or (old.reason if old else ""), person.email, now, until)
         if old is None or (old.reason, old.until) != (new.reason, new.until):
-            begin(tx, new)
+            _begin(tx, new, now)
 
 
-def begin(tx: Tx, new: StoredPause) -> None:
+def add_reason(tx: Tx, team_id: str, reason: str, now: datetime) -> StoredPause | None:
+    """Pause a team until somebody resumes, and return the pause of a user that was in force.
+
+    That pause keeps its author and its reason. Its end moves into the reason, since the new reason has no end.
+    """
+    old = pause_store.of_team(tx, team_id, now)
+    if old is None or not old.created_by:
+        _begin(tx, StoredPause(team_id, reason, "", now, None), now)
+        return None
+    end = f"(planned until {moment(old.until)})" if old.until else ""
+    own = f"{old.reason.rstrip('.') or 'no reason given'} {end}".strip()
+    _begin(tx, replace(old, reason=f"{own}; later, {reason}", until=None), now)
+    return old
+
+
+def _begin(tx: Tx, new: StoredPause, now: datetime) -> None:
     """Store a pause, and have the team's runs obey it at once."""
     parent.lock(tx, new.team_id)
     pause_store.put(tx, new)
     detail = {"reason": new.reason, "until": stamp_optional(new.until) or ""}
-    audit.note(tx, "team.pause", new.team_id, new.created_at, new.team_id, **detail)
-    _wake_runs(tx, new.team_id, new.created_at)
+    audit.note(tx, "team.pause", new.team_id, now, new.team_id, **detail)
+    _wake_runs(tx, new.team_id, now)
 
 
 def resume(tx: Tx, person: Person, now: datetime) -> None:

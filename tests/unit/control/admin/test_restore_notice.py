@@ -79,3 +79,26 @@ def test_only_the_own_guest_pauses_when_proxmox_sets_it_back(
     source = "a backup or snapshot of ops (900) in Proxmox VE"
     title = f"The control plane was restored to {source}, and all changes are paused"
     assert titles == ([title] if tags == "nanny-ops" else [])
+
+
+def test_a_restore_keeps_the_reason_and_the_author_of_an_earlier_pause(
+    fleet: TestClient, tmp_path: Path, now: datetime
+) -> None:
+    until = stamp(now + timedelta(days=1))
+    (before,) = fleet.put("/api/pause", json={"reason": "The storage is degraded", "until": until}).json()["pauses"]
+    notice = restore_notice.before_restore(Settings(data_dir=tmp_path), "2020-01-02T02:30:00Z", now)
+    assert notice.ended[TEAM] == [f"the pause by {before['created_by']} (The storage is degraded)"]
+    restore_notice.leave(tmp_path, restore_notice.Notice("2020-01-02T02:30:00Z", {}))
+    database = fleet.app.state.control.database
+    restore_notice.announce(database, tmp_path, now + timedelta(hours=1))
+    (after,) = fleet.get("/api/pause").json()["pauses"]
+    assert (after["created_by"], after["created_at"], after["until"]) == (
+        before["created_by"],
+        before["created_at"],
+        None,
+    )
+    assert after["reason"].startswith("The storage is degraded (planned until ")
+    assert "restored to its backup of 2020-01-02" in after["reason"]
+    events = database.read_now(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(TEAM)))
+    (record,) = [event.payload["record"] for event in events if event.kind == fleet_events.OWN_PROBLEM]
+    assert "The storage is degraded" in database.read_now(lambda tx: event_text.describe(tx, TEAM, record)).lines[0]
