@@ -12,7 +12,7 @@ from tests.unit.control.fleet.test_patch_status import Results
 
 def test_only_the_updates_that_were_not_on_hold_stay_in_the_stored_number(database: Database, now: datetime) -> None:
     results = Results(database, now)
-    reasons = {"a": "exception", "b": "phased", "c": "exception"}
+    reasons = {"a": "exception", "b": "phased", "c": "exception", "d": "not_selected"}
     left = [RemainingPackage(name=name, old_version="1", version="2", why=why) for name, why in reasons.items()]
     results.end(report=PatchReport(left=left))
 
