@@ -40,7 +40,7 @@ class SnapshotCalls(Calls):
         return self._record(wire_rollback.RollbackPreview, self._json(answer))
 
     def roll_back(self, snapshot_id: str, *, key: str = "", emergency: str = "") -> wire_order.Order:
-        """Order the rollback of a guest to a snapshot; its current state is kept for 14 days.
+        """Order the rollback of a guest to a snapshot; its current state is kept.
 
         With a ``key`` it is idempotent. Raises NotFound, Forbidden, Conflict.
         """

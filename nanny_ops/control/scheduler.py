@@ -26,6 +26,7 @@ from nanny_ops.control.investigations import trigger
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.notifications import heartbeat
+from nanny_ops.control.notifications.rule import has_delivered_reminder
 from nanny_ops.control.observation.interface import (
     REGRESSION_CHECK_INTERVAL,
     announce_failures,
@@ -271,7 +272,11 @@ async def _remove_snapshots(ticker: Ticker) -> None:
     if ticker.settings.snapshot_prune != "on" or ticker.own_reading.wait_reason:
         return
     if await ticker.database.read(lambda tx: prune.is_due(tx, ticker.clock())):
-        await ticker.database.write(lambda tx: prune.sweep(tx, ticker.clock(), window_of=removal_window.of_patch))
+        await ticker.database.write(
+            lambda tx: prune.sweep(
+                tx, ticker.clock(), window_of=removal_window.of_patch, is_delivered=has_delivered_reminder
+            )
+        )
 
 
 async def _update_pins(ticker: Ticker) -> None:

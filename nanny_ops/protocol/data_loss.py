@@ -15,6 +15,7 @@ from nanny_ops.protocol.text.duration import in_words
 UNTIMED = "changes made since the snapshot were discarded"
 #: A failed rollback may have ended before or after it restored the disks.
 UNCERTAIN = f"unknown: if the rollback restored the disks, {UNTIMED}"
+DESTROYED = "data looked destroyed after a downgrade"
 #: The action for every guest, since nanny-ops cannot see every kind of incoming data.
 CHECK = "check whether the guest received data during that time"
 _RECOVER = "copy any missing data from the kept state"
@@ -75,7 +76,10 @@ def kept(states: Sequence[KeptState], *, before_downgrades: bool = False) -> Res
 
 def _where(state: KeptState) -> str:
     made_at = parse_reported(state.made_at)
-    end = f"until {local_times.moment(made_at + kept_state.LIFETIME)}" if made_at else f"for {kept_state.DAYS} days"
+    if state.has_discarded_data or made_at is None:
+        end = "until you remove it or get a reminder"
+    else:
+        end = f"at least until {local_times.moment(made_at + kept_state.LIFETIME)}"
     return f"{_METHODS[state.method]} {state.name} has the state from before the {state.before}, {end}"
 
 

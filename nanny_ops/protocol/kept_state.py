@@ -6,8 +6,12 @@ from typing import Annotated, Literal
 
 from annotated_types import MaxLen
 
-DAYS = 14
-LIFETIME = timedelta(days=DAYS)
+#: The retention of a state that has no discarded data.
+LIFETIME = timedelta(days=14)
+#: The age at which discarded data gets its reminder, and the time from that reminder to its removal.
+LAST_COPY_LIFETIME, NOTICE = timedelta(days=90), timedelta(days=3)
+#: What a snapshot of any kind prevents in Proxmox VE, for plans and descriptions.
+PREVENTS = "prevents migration on LVM-thin, moving a volume with deletion of its source, and conversion to a template"
 #: Kept states in one report, and characters of a line of shell.
 MAX_STATES, MAX_COMMAND = 16, 8192
 #: Seconds that a rollback may need for the shutdown and the copy.
@@ -39,12 +43,17 @@ class KeptState:
     open_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
     close_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
     folder: Annotated[str, MaxLen(255)] = ""
-    #: The line of shell that deletes the state before it expires.
+    #: The line of shell that deletes the state.
     remove_command: Annotated[str, MaxLen(MAX_COMMAND)] = ""
     #: Whether the state was gone after the rollback.
     is_lost: bool = False
     #: Whether data looked destroyed after the downgrade, so that this state may be its only copy.
     is_last_copy: bool = False
+
+    @property
+    def has_discarded_data(self) -> bool:
+        """Return whether it has data that its guest has lost, so that no date ends it without a reminder."""
+        return self.before == "rollback" or self.is_last_copy
 
 
 KeptStates = Annotated[list[KeptState], MaxLen(MAX_STATES)]
@@ -62,7 +71,10 @@ def method_of(name: str) -> Method:
 
 def description(operation_id: str, before: Change) -> str:
     """Return the description of a kept snapshot, or the note of a kept backup; ``snapshot.maker_of`` reads it."""
-    return f"Made before operation {operation_id}; {_NOTE} from before a {before} for {DAYS} days."
+    return (
+        f"Made before operation {operation_id}; {_NOTE} from before a {before}. "
+        f"'nanny-ops snapshot list' shows for how long. A snapshot {PREVENTS}."
+    )
 
 
 def is_description(text: str) -> bool:

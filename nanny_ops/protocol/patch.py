@@ -132,6 +132,8 @@ class PatchRecord(PatchOptions):
     was_rolled_back: bool = False
     #: The storages that the guest serves. The job waits for backups to them, trusts none there, and does not roll back.
     served_storages: list[str] = field(default_factory=list)
+    #: The guest's snapshots and backups that are still needed; the job removes none of them.
+    needed_copies: list[str] = field(default_factory=list)
     #: The exceptions from which packages were added to ``exclude``.
     holds: list[Hold] = field(default_factory=list)
     #: The versions to pin on the target, as ``name=version``; other pins go. Null leaves all as they are.

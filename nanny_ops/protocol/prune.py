@@ -37,7 +37,8 @@ class PruneRequest:
     """Remove old nanny-ops snapshots of a guest, an agent, a cluster or the whole team.
 
     For each guest, snapshots older than ``older_than_hours`` are removed, and all but the newest ``keep``. Without both
-    fields the settings of the control plane apply. With ``dry`` nothing is removed.
+    fields the settings of the control plane apply. With ``dry`` nothing is removed. A snapshot that is still needed
+    is removed only with ``guest_id``, and a kept state only with ``guest_id`` and ``keep`` 0.
     """
 
     guest_id: Annotated[str, MaxLen(64)] = ""

@@ -16,7 +16,7 @@ DEFAULT_TIMEOUT, MIN_TIMEOUT, MAX_TIMEOUT = 3600, 60, 24 * 3600
 
 @dataclass(frozen=True, kw_only=True)
 class RollbackRequest:
-    """Roll a guest back to a snapshot that an order made; its current state is kept for 14 days."""
+    """Roll a guest back to a snapshot that an order made; its current state is kept."""
 
     #: The agent on the guest's node.
     agent_id: Annotated[str, MinLen(1), MaxLen(64)]

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from nanny_ops.protocol.kept_state import KeptState
+from nanny_ops.protocol.kept_state import PREVENTS, KeptState
 from nanny_ops.protocol.text.local_times import moment
 
 #: Prefix of the names of snapshots that nanny-ops creates.
@@ -35,6 +35,7 @@ def description(operation_id: str, change: str = "patch", expires_at: datetime |
     return (
         f"Made before operation {operation_id}; nanny-ops took this snapshot so that the {change} can be rolled back.\n"
         f"Expires: {planned}; 'nanny-ops snapshot list' shows the expiry that applies.\n"
+        f"Until its removal, the snapshot {PREVENTS}.\n"
         f"Result: nanny-ops patch show {operation_id}"
     )
 

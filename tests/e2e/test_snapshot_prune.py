@@ -222,7 +222,7 @@ def test_a_guest_is_rolled_back_by_command_and_in_the_console(site: Site, open_c
     code, said = typed(site, "rollback", str(vmid))
     assert code == 2, said
     assert newest in said, said
-    assert "kept for 14 days" in said, said
+    assert "kept until you remove it" in said, said
     assert "--yes" in said, said
     lab.cluster.storages["fast"].kind = "zfspool"
     code, said = typed(site, "rollback", older, "--yes")

@@ -352,6 +352,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         reboot=record.reboot,
         keep_snapshots=SNAPSHOT_KEEP if keep is None else keep,
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
+        needed_copies=record.needed_copies,
         release_upgrade=record.release_upgrade,
         was_rolled_back=record.was_rolled_back,
         undo=record.undo,

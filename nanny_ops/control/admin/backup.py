@@ -220,6 +220,14 @@ def home_of(file: Path) -> bytes:
     return b""
 
 
+def revision_of(file: Path) -> str:
+    """Return the revision of the tables in a backup; empty if it cannot be read."""
+    with suppress(*_UNREADABLE, KeyError), tarfile.open(file) as tar:
+        if content := tar.extractfile(MANIFEST):
+            return str(json.loads(content.read(MANIFEST_CAP))["revision"])
+    return ""
+
+
 def _members(data_dir: Path) -> Iterator[tuple[str, Path]]:
     files = [file for name in INCLUDED for file in (data_dir / name, *_files_below(data_dir / name))]
     files += [run / name for run in sorted((data_dir / RUNS).glob("*")) for name in OF_A_RUN]

@@ -20,6 +20,8 @@ TOPIC = "fleet"
 OWN_PROBLEM = "installation.problem"
 #: A failure in the days after a patch that an update is known to have caused, and one without a known cause.
 REGRESSION_FOUND, FAILURE_FOUND = "regression.found", "failure.found"
+#: The announcement that discarded data will be removed.
+REMINDER = "snapshot.expiring"
 #: The end of an order of each kind.
 ENDS = tuple(f"{kind}.ended" for kind in get_args(Kind))
 #: Every kind of event with its description.
@@ -66,6 +68,7 @@ KINDS: dict[str, str] = {
     "maintenance.aborting": "a maintenance was aborted and migrates the guests back",
     "maintenance.ended": "a maintenance has ended; outcome and reason",
     "snapshot.found": "snapshots that counted as gone are listed again, and stay for at least 7 days; reason",
+    REMINDER: "a kept state with discarded data will be removed in 3 days; reason",
     "backup.failed": "a backup failed; the task and its error",
     "patch.ended": "a patch has ended, except scheduled dry runs; outcome, target, agent and id",
     "patch.waiting": "a release upgrade has failed and waits for a repair; target, agent, id, failure, and until when",

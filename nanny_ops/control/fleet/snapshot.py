@@ -103,16 +103,21 @@ def page(
     return to_responses(tx, found, now), total
 
 
-def show(tx: Tx, person: Person, key: str, now: datetime) -> SnapshotRow:
+def get(tx: Tx, person: Person, key: str) -> Snapshot:
     """Return a snapshot or backup of a person's teams. Raises NotFound."""
     found = snapshot_store.find(tx, key, person.teams)
     if found is None:
         raise NotFound(f"There is no snapshot '{key[:64]}'.")
-    return to_responses(tx, [found], now)[0]
+    return found
+
+
+def show(tx: Tx, person: Person, key: str, now: datetime) -> SnapshotRow:
+    """Return a snapshot or backup of a person's teams. Raises NotFound."""
+    return to_responses(tx, [get(tx, person, key)], now)[0]
 
 
 def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[SnapshotRow]:
-    """Return rows as the API shows them."""
+    """Return rows with their stored expiries; what people see comes from ``snapshots.need.to_responses``."""
     guests, readings = snapshot_store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     clusters = proxmox_store.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
     busy = snapshot_store.in_use(tx, rows, now)
@@ -157,7 +162,7 @@ def _note_presence(tx: Tx, row: Snapshot, listed: ListedSnapshot, read: Reading,
         and not is_noticed
         and (row.kind != KEPT_STATE or read.at > row.state_at + LONG_LAG)  # an older list may show its creation
     ):
-        seen = replace(seen, expires_at=now, reason=HALF_REMOVED)
+        seen = replace(seen, expires_at=now, review_at=None, reason=HALF_REMOVED)
     if seen != row:
         snapshot_store.put(tx, seen, known=True)
 

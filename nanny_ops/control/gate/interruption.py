@@ -35,7 +35,8 @@ def require_allowed(tx: Tx, order: StoredOrder, now: datetime) -> None:
     if not is_own or order.spec.mode == "dry-run" or order.spec.is_urgent:
         return
     paused = switch.reason_against(tx, order.team_id, now)
-    if not paused and not GuestWindows.of_team(tx, order.team_id):
+    # A removal of snapshots leaves its guest running, so the guest's windows do not apply.
+    if not paused and (order.kind == "prune" or not GuestWindows.of_team(tx, order.team_id)):
         return
     fleet = Availability(tx, order.team_id, (), now)
     machine = fleet.target_of(order)

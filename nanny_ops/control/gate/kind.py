@@ -23,11 +23,13 @@ from nanny_ops.control.patch_records import downgrade as patch_downgrade
 from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patching.kind import PatchKind
 from nanny_ops.control.reboots.interface import RebootKind, RestartKind
+from nanny_ops.control.snapshots.prune import PruneKind
 from nanny_ops.control.snapshots.rollback import RollbackKind
 from nanny_ops.protocol.agents.restart import RestartRequest
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.order import Order, OrderResult
 from nanny_ops.protocol.patch import PatchOperation, PatchRequest, ResultMetadata
+from nanny_ops.protocol.prune import Prune, PruneRequest, PruneResult
 from nanny_ops.protocol.reboot import Reboot, RebootRequest, RebootResult
 from nanny_ops.protocol.rollback import RollbackRequest
 
@@ -41,7 +43,7 @@ class Interrupting(OrderKind[Request, Result, Response]):
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
         """Withdraw the order if a pause has begun, or its window has closed, since it was placed."""
-        return interruption.withdraw(tx, order, now)
+        return interruption.withdraw(tx, order, now) or super().divert(tx, order, now)
 
 
 class GatedRebootKind(Interrupting[RebootRequest, RebootResult, Reboot], RebootKind):
@@ -54,6 +56,10 @@ class GatedRestartKind(Interrupting[RestartRequest, OrderResult, Order], Restart
 
 class GatedRollbackKind(Interrupting[RollbackRequest, OrderResult, Order], RollbackKind):
     """Rollbacks that begin only when the admin allows them."""
+
+
+class GatedPruneKind(Interrupting[PruneRequest, PruneResult, Prune], PruneKind):
+    """Removals of snapshots that do not begin during a pause."""
 
 
 class GatedPatchKind(Interrupting[PatchRequest, ResultMetadata, PatchOperation], PatchKind):
@@ -108,4 +114,4 @@ def _warned(order: StoredOrder, gate: PatchGate, machine: Candidate, now: dateti
 
 
 KIND = GatedPatchKind()
-REBOOT, RESTART, ROLLBACK = GatedRebootKind(), GatedRestartKind(), GatedRollbackKind()
+REBOOT, RESTART, ROLLBACK, PRUNE = GatedRebootKind(), GatedRestartKind(), GatedRollbackKind(), GatedPruneKind()

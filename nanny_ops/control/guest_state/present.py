@@ -40,6 +40,7 @@ from nanny_ops.protocol.verdict import DOWN
 #: ``warn``: it works, and there is something to do or to check. ``ok``: there is nothing to do.
 Tone = Literal["bad", "warn", "ok"]
 _EARLIER_DATA_LOSS = "rolled back after an earlier patch"
+_DESTROYED = "data destroyed by a downgrade"
 _REQUESTED = "rolled back by an admin"
 _AUTOMATIC = "earlier rollback, after a failed patch"
 
@@ -163,14 +164,14 @@ def _event(attempt: Attempt) -> str:
 def _with_data_losses(
     state: State | None, losses: Sequence[DataLoss], today: TargetDetails, undone_at: datetime
 ) -> State:
-    """Return the item of a machine with the data that recent rollbacks discarded, also after further patches.
+    """Return the item of a machine with the data that rollbacks have discarded, also after further patches.
 
     ``undone_at`` is when an admin has last undone a security update.
     """
-    last, _, is_requested = losses[-1]
+    last, is_requested = losses[-1].attempt, losses[-1].is_requested
     # What an earlier patch has installed, and the result of its health check, are history after an admin's rollback.
     if state is None or (is_requested and state.tone == "ok" and state.at < last.at):
-        headline = _REQUESTED if is_requested else _EARLIER_DATA_LOSS
+        headline = _REQUESTED if is_requested else _DESTROYED if losses[-1].is_downgrade else _EARLIER_DATA_LOSS
         lasting = today.story.as_record().only("cause", "held") if today.story else ResultRecord()
         state = State(
             machine=last.machine,
@@ -183,11 +184,13 @@ def _with_data_losses(
         )
     acted_at = max([undone_at, *(loss.attempt.at for loss in losses if loss.is_requested)])
     earlier = [
-        loss.record if loss.is_requested or loss.attempt.at >= acted_at else _as_earlier(loss.record, state.record)
+        loss.record
+        if loss.is_requested or loss.is_downgrade or loss.attempt.at >= acted_at
+        else _as_earlier(loss.record, state.record)
         for loss in losses
         if _event(loss.attempt) not in state.causes
     ]
-    record = result_record.merged(*earlier, state.record)
+    record = result_record.merged(*earlier, state.record).adding(note=[loss.note for loss in losses if loss.note])
     if earlier and not state.record.values("action"):
         record = data_loss.with_action(record)
     return replace(state, record=record, causes=state.causes | {_event(loss.attempt) for loss in losses})

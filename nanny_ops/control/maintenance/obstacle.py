@@ -145,7 +145,11 @@ def _refusals(guest: DrainGuest) -> Iterator[str]:
 
 def _removal(guest: DrainGuest, names: list[str]) -> str:
     command = f"'nanny-ops snapshot prune --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
-    ours = [name for name in names if name.startswith(PREFIX) and not is_kept_state(name)]
+    ours = [name for name in names if name.startswith(PREFIX)]
+    if any(map(is_kept_state, ours)):
+        return (
+            f"recover the files that you need from the kept state, then remove them (those of nanny-ops with {command})"
+        )
     if ours == names:
         return f"remove these snapshots of earlier patches with {command}"
     return f"remove them (those of earlier patches with {command})" if ours else "remove them"

@@ -9,7 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failures import condition, failure_history
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
 from nanny_ops.control.fleet.target_id import TargetId
@@ -109,21 +109,16 @@ def _why_kept(run: MaintenanceRun, rows: Sequence[Snapshot], names: Sequence[str
         return "The setting snapshot_prune is off."
     if failure := run.progress.failed_removals.get(str(rows[0].vmid)):
         return f"Removing the snapshots failed. {failure}"
-    for row in rows:
-        if reason := _need_of_guest(run.tx, row) or _need_of_patch(run.tx, row, run.now):
-            return reason
     _, spared = prune.draft_orders(run.tx, rows, run.order.created_by, run.now, run.now)
-    return next((one.reason for one in spared if one.why != "ordered"), "")  # another removal is waited for
+    for one in spared:
+        if one.why not in ("ordered", prune.PAUSED):  # another removal, and the end of a pause, are waited for
+            return f"{one.name} is not removed. {one.reason}"
+    early = (_doubt_about_guest(run.tx, row) or _need_of_patch(run.tx, row, run.now) for row in rows)
+    return next(filter(None, early), "")
 
 
-def _need_of_guest(tx: Tx, row: Snapshot) -> str:
+def _doubt_about_guest(tx: Tx, row: Snapshot) -> str:
     history = failure_history.at(tx, TargetId(row.scope, row.target))
-    if (found := condition.of(history)).needs_attention:
-        return f"The guest may need the snapshots for a rollback ({found.words})."
-    if any(one.symptom.is_open and not one.is_accepted for one in history.regressions):
-        return "The guest may need the snapshots for a rollback (a failure occurred after the patch)."
-    if history.is_half_installed:
-        return "The guest may need the snapshots for a rollback (a package is half installed)."
     is_settled = row.state == "rolled_back" or row.expires_at is not None or history.restored_at > row.created_at
     if not is_settled and not _has_left_healthy(tx, row):
         return f"{row.name} was taken before a patch that had problems, and no health check has passed since."

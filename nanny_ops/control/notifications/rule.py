@@ -2,12 +2,12 @@
 
 import hashlib
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import FAILURE_FOUND, OWN_PROBLEM, REGRESSION_FOUND
+from nanny_ops.control.events.fleet_events import FAILURE_FOUND, OWN_PROBLEM, REGRESSION_FOUND, REMINDER
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.failures import searches
 from nanny_ops.control.maintenance import store as maintenance_store
@@ -41,6 +41,7 @@ WARNINGS = (
     "control_plane.moved",
     "guest.notice",
     "snapshot.found",
+    REMINDER,
 )
 #: Events that a reboot of a node causes, and for how long after its end; the cluster's next inventory may be that late.
 REBOOT_EVENTS = {
@@ -94,6 +95,8 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     """Return whether a target's rules select an event; call it once for each event, in order."""
     if record["kind"] == OWN_PROBLEM:  # a target would hear of its own failure only when that is over
         return hears_own_problems(target) and [one["id"] for one in record["detail"]["problems"]] != [target.id]
+    if record["kind"] == REMINDER:
+        return _hears(target, REMINDER)
     if not _subscribes(target, record["kind"]):
         return False
     if record["detail"].get("clone_only"):  # the report has the result of all tries
@@ -133,7 +136,22 @@ def _awaits_search(tx: Tx, target: Target, record: Record) -> bool:
 
 def hears_own_problems(target: Target) -> bool:
     """Return whether a target gets the installation's problems; so does a person who waits only for reports."""
-    if not _subscribes(target, OWN_PROBLEM):
+    return _hears(target, OWN_PROBLEM)
+
+
+def has_delivered_reminder(tx: Tx, team_id: str, since: datetime) -> bool:
+    """Return whether a target that gets a team's reminders has all its messages since an instant, or there is none.
+
+    The receipt of a program counts only if no person gets reminders.
+    """
+    targets = [one for one in notification_store.of_teams(tx, [team_id]) if one.enabled and _hears(one, REMINDER)]
+    targets = list(filter(is_person, targets)) or targets
+    busy, since = dict(notification_store.with_work(tx)), since - timedelta(seconds=1)
+    return not targets or any(one.id not in busy and not notification_store.lost(tx, one.id, since) for one in targets)
+
+
+def _hears(target: Target, kind: str) -> bool:
+    if not _subscribes(target, kind):
         return False
     if target.type == "apprise" and "digest" in target.rules:
         return True

@@ -284,7 +284,7 @@ MODULES = {
     "maintenance": "maintenance.kind",
     "patch": "gate.kind",
     "playbook": "playbooks.kind",
-    "prune": "snapshots.prune",
+    "prune": "gate.kind:PRUNE",
     "readiness": "release_upgrades.readiness_check",
     "reboot": "gate.kind:REBOOT",
     "restart": "gate.kind:RESTART",

@@ -95,6 +95,7 @@ class PatchSpec(PatchOptions):
     postponed: list[str] = field(default_factory=list)
     limit: VersionLimit | None = None
     snapshot_limits: SnapshotLimits | None = None
+    needed_copies: list[str] = field(default_factory=list)
     downgrade: Downgrade | None = None
     undo: Undo | None = None
     release_upgrade: ReleaseUpgrade | None = None

@@ -146,7 +146,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if not isinstance(request, UpgradePatch):  # the next release has versions of its own
             spec = withholding.apply(tx, agent.team_id, key, spec, now)
             withholding.refuse_named(request, spec)
-        stored = options.spec_to_stored(with_snapshot_limits(tx, spec, agent, target.vmid))
+        stored = options.spec_to_stored(with_snapshot_limits(tx, spec, agent, target.vmid, now))
         if capability.is_nannyagent(agent):
             options.require_one_argument(stored)
         is_upgrade = isinstance(request, UpgradePatch)
@@ -180,6 +180,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             reboot=spec.reboot,
             was_rolled_back=spec.was_rolled_back,
             served_storages=spec.served_storages,
+            needed_copies=spec.needed_copies,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,
             pins=spec.pins_on_node,

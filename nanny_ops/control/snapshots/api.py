@@ -52,6 +52,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     200: {"description": "A preview, or there was nothing to remove", "model": Pruning},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such guest, agent or cluster"},
+    409: {"description": "All changes are paused"},
 }
 
 

@@ -38,9 +38,10 @@ async def create_rollback(visit: AsVisit) -> Response:
 @router.post("/prunes")
 @directory.action("Remove the snapshots of a guest", "/console/guests", also="prune delete")
 async def create_prune(visit: AsVisit, guest_id: Annotated[str, Form(min_length=1, max_length=64)]) -> Response:
-    """Order the removal of all snapshots that orders made of one guest, as a node maintenance may need."""
+    """Order the removal of all snapshots and kept states that orders made of one guest."""
     request = PruneRequest(guest_id=guest_id, keep=0)
     pruning = await prune_api.create_prune(request, visit.person, visit.control, Response())
+    left = [f"{kept.name} stays. {kept.reason}" for kept in pruning.spared]
     if not pruning.orders:
-        raise Conflict(" ".join(["Nothing was removed.", *dict.fromkeys(kept.reason for kept in pruning.spared)]))
-    return visit.redirect(f"/console/orders/{pruning.orders[0].id}")
+        raise Conflict(" ".join(["Nothing was removed.", *left]))
+    return visit.redirect(f"/console/orders/{pruning.orders[0].id}", " ".join(left))

@@ -1,7 +1,7 @@
 """Removal of old snapshots that orders made: which to remove, the orders for their agents, and the results.
 
-Only snapshots that an order is known to have made are removed. One stays while an open order may still roll back to it,
-and where no agent can remove it.
+Only snapshots that an order is known to have made are removed. One stays while it is needed (see ``need``), while
+an open order may still roll back to it, during a pause, and where no agent can remove it.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -21,21 +21,20 @@ from nanny_ops.control.fleet import missing_agent, snapshot
 from nanny_ops.control.fleet.snapshot_status import LastReadings
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, KEPT_STATE, MANAGED_STATES, Filter, Snapshot
-from nanny_ops.control.orders import lifecycle, order_service
+from nanny_ops.control.orders import lifecycle, order_kind, order_service
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.interface import upgrade_keeps_snapshot
-from nanny_ops.control.pause import store as pause_store
-from nanny_ops.control.snapshots import guest_disks
+from nanny_ops.control.snapshots import guest_disks, need, reminder
+from nanny_ops.control.snapshots.need import Need
 from nanny_ops.control.snapshots.store import prune_store
 from nanny_ops.control.support import unknown_id
 from nanny_ops.control.update_status import status_update
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.realtime import PRUNE_OPERATIONS
-from nanny_ops.protocol.kept_state import LIFETIME
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.prune import (
     DEFAULT_TIMEOUT,
     MAX_SNAPSHOTS,
@@ -48,7 +47,6 @@ from nanny_ops.protocol.prune import (
     Pruning,
     Removal,
 )
-from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
 #: Maximum snapshots examined for one request, and maximum orders that it may create.
@@ -57,7 +55,10 @@ MAX_ROWS, MAX_ORDERS = 100_000, 500
 PUT_OFF = "put_off"
 #: The new state of a snapshot by the outcome of its removal; other outcomes leave it unchanged.
 STATE_BY_RESULT = {"removed": "removed", "gone": "gone"}
+_TOO_MANY = f"One task removes at most {MAX_SNAPSHOTS} snapshots of a guest."
 WAITS = "Removing the snapshot stalls the guest, so the removal waits for the next window."
+#: The needs that a request overrules by naming its guest, and the keyword of a snapshot that the pause keeps.
+OF_GUEST, PAUSED = frozenset({"needs_repair", "open_failure"}), "paused"
 #: Returns start and end of the open or next window for the guest of a patch.
 WindowOf = Callable[[Tx, str, datetime], tuple[datetime, datetime]]
 
@@ -69,6 +70,8 @@ class PruneSpec:
     snapshots: list[Doomed]
     timeout_seconds: int
     name: str = ""
+    #: The snapshots that an admin has chosen to remove although they were needed.
+    given_up: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -100,6 +103,18 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     def on_result(self, tx: Tx, order: StoredOrder, result: PruneResult, now: datetime) -> None:
         """Store the outcome for each snapshot, with the reason if it was not removed."""
         _store_outcomes(tx, order, _plain(result), now)
+
+    def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
+        """Withdraw the order if one of its snapshots has become needed since it was placed."""
+        spec, needs = (
+            order.request_as(PruneSpec),
+            need.of_guest(tx, status_update.place(tx, order)[0], order.vmid or 0, now),
+        )
+        for item in spec.snapshots:
+            if item.name in needs and item.name not in spec.given_up:
+                reason = f"Nothing was removed, since {item.name} is needed. {needs[item.name].reason}"
+                return lifecycle.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
+        return None
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Mark an automatic removal as planned if it was only put off, as for a snapshot that ZFS holds.
@@ -168,7 +183,8 @@ def place(
 ) -> tuple[Pruning, list[str]]:
     """Order the removal of snapshots that are too old or too many, or preview it with ``dry``; return the orders' ids.
 
-    Raises Forbidden, NotFound, ValidationFailed.
+    A request that names a guest also removes the snapshots that this guest needs, and with ``keep`` 0 its kept states.
+    Raises Forbidden, NotFound, ValidationFailed, and Conflict during a pause.
     """
     person.allow("patch")
     teams = person.teams_for("operator", "patch")
@@ -191,9 +207,19 @@ def place(
             if not upgrade_keeps_snapshot(tx, row.operation_id, row.made_at or row.created_at, now)
         ]
     kept_states, _ = snapshot_store.page(tx, teams, replace(wanted, kind=KEPT_STATE), MAX_ROWS, 0)
-    to_remove += [row for row in kept_states if keep == 0 or _has_expired(row, now)]
+    needs = need.why_needed(tx, [*to_remove, *kept_states], now)
+    old = _to_remove(kept_states, None, hours, now)  # those that stay are named in the answer
+    to_remove += [row for row in kept_states if keep == 0 or row in old or row.id not in needs]
+    given_up = [
+        row.id
+        for row in to_remove
+        if request.guest_id and row.id in needs
+        if request.keep == 0 or (row.kind != KEPT_STATE and needs[row.id].code in OF_GUEST)
+    ]
     until = order_service.parse_expiry(request.expires_at, now, KIND.lifetime)
-    created, skipped = draft_orders(tx, to_remove, person.id, until, now)
+    created, skipped = draft_orders(tx, to_remove, person.id, until, now, given_up=given_up)
+    if not (request.dry or created) and (paused := [one.reason for one in skipped if one.why == PAUSED]):
+        raise Conflict(paused[0], forbidden_by="pause", may_override=False)
     if len(created) > MAX_ORDERS:
         raise ValidationFailed(
             f"{len(created)} guests match, and one request may cover at most {MAX_ORDERS}; narrow it."
@@ -208,25 +234,32 @@ def place(
 
 
 def is_due(tx: Tx, now: datetime) -> bool:
-    """Return whether any snapshot has expired."""
-    return bool(snapshot_store.expired(tx, now, 1))
+    """Return whether the sweep has anything to look at."""
+    return bool(snapshot_store.to_review(tx, now, 1))
 
 
-def sweep(tx: Tx, now: datetime, limit: int = 50, window_of: WindowOf | None = None) -> list[StoredOrder]:
-    """Order the removal of expired snapshots; those that cannot be removed are retried a day later.
+def sweep(
+    tx: Tx,
+    now: datetime,
+    limit: int = 50,
+    window_of: WindowOf | None = None,
+    is_delivered: reminder.IsDelivered = lambda *_: False,
+) -> list[StoredOrder]:
+    """Order the removal of expired snapshots that are not needed; those that cannot be removed are retried a day later.
 
     A removal that stalls its guest begins only within the window that ``window_of`` names.
     """
     due, until, ends = [], now + KIND.lifetime, {}
-    for row in snapshot_store.expired(tx, now, limit):
+    rows = snapshot_store.to_review(tx, now, limit)
+    needs = need.why_needed(tx, rows, now)
+    for row in rows:
+        if row.id in needs:
+            snapshot_store.put(tx, reminder.advance(tx, row, needs[row.id], is_delivered, now), known=True)
+            continue
         start, end = window_of(tx, row.operation_id or "", now) if window_of and _stalls(tx, row) else (now, until)
-        if pause_store.of_team(tx, row.team_id, now):  # the admin may need it for the trouble that caused the pause
-            snapshot_store.put(tx, replace(row, expires_at=until), known=True)
-            continue
         if start > now:
-            snapshot_store.put(tx, replace(row, expires_at=start, reason=WAITS), known=True)
+            snapshot_store.put(tx, replace(row, expires_at=start, review_at=start, reason=WAITS), known=True)
             continue
-        snapshot_store.put(tx, replace(row, expires_at=until), known=True)
         due.append(row)
         ends[row.operation_id] = min(end, until)
     orders, skipped = draft_orders(tx, due, KIND.name, until, now)
@@ -234,16 +267,15 @@ def sweep(tx: Tx, now: datetime, limit: int = 50, window_of: WindowOf | None = N
         replace(order, expires_at=min(ends[item.operation_id] for item in order.request_as(PruneSpec).snapshots))
         for order in orders
     ]
-    reasons = {snapshot.snapshot_id: snapshot.reason for snapshot in skipped}
+    reasons = {one.snapshot_id: one for one in skipped}
     for row in due:
-        if row.id in reasons and (found := snapshot_store.find(tx, row.id, [row.team_id])) is not None:
-            snapshot_store.put(tx, replace(found, reason=reasons[row.id]), known=True)
+        if (kept := reasons.get(row.id)) and kept.why == PAUSED:
+            snapshot_store.put(tx, replace(row, review_at=now + reminder.REVIEW), known=True)
+        else:
+            snapshot_store.put(
+                tx, replace(row, review_at=until, reason=kept.reason if kept else row.reason), known=True
+            )
     return [lifecycle.create(tx, order) for order in orders]
-
-
-def _has_expired(kept_state: Snapshot, now: datetime) -> bool:
-    """Return whether a kept state has had its time; the sweep has put off the expiry of one that it has tried."""
-    return min(kept_state.created_at + LIFETIME, kept_state.expires_at or NEVER) <= now
 
 
 def _stalls(tx: Tx, row: Snapshot) -> bool:
@@ -284,23 +316,34 @@ def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, n
 
 
 def draft_orders(
-    tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: datetime, now: datetime
+    tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: datetime, now: datetime, *, given_up: Collection[str] = ()
 ) -> tuple[list[StoredOrder], list[KeptSnapshot]]:
-    """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""
-    choice = _Choice.of(tx, to_remove, now)
-    kept, removals = [], dict[tuple[str, int], list[Snapshot]]()
+    """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept.
+
+    ``given_up`` has the ids of those that an admin has chosen to remove although they are needed.
+    """
+    choice = _Choice.of(tx, to_remove, given_up, now)
+    orders, kept, removals = [], [], dict[tuple[str, int], list[Snapshot]]()
     for row in to_remove:
         cause, reason = choice.skip_reason(tx, row, now)
-        if cause == "gone":
-            continue
-        if cause:
-            kept.append(KeptSnapshot(snapshot_id=row.id, name=row.name, vmid=str(row.vmid), why=cause, reason=reason))
-        else:
+        if not cause:
             removals.setdefault((row.scope, row.vmid), []).append(row)
-    orders = [
-        choice.order(tx, place, snapshots[:MAX_SNAPSHOTS], actor, until, now) for place, snapshots in removals.items()
-    ]
+        elif cause != "gone":
+            kept.append(_kept(row, cause, reason))
+    for place, rows in removals.items():
+        order = choice.order(tx, place, rows[:MAX_SNAPSHOTS], actor, until, now)
+        try:
+            order_kind.find(KIND.name).require_allowed(tx, order, now)
+        except Conflict as error:  # the admin may need the snapshots for the trouble that caused the pause
+            kept += [_kept(row, PAUSED, error.message) for row in rows]
+        else:
+            orders.append(order)
+            kept += [_kept(row, "too_many", _TOO_MANY) for row in rows[MAX_SNAPSHOTS:]]
     return orders, kept
+
+
+def _kept(row: Snapshot, why: str, reason: str) -> KeptSnapshot:
+    return KeptSnapshot(snapshot_id=row.id, name=row.name, vmid=str(row.vmid), why=why, reason=reason)
 
 
 @dataclass(frozen=True)
@@ -312,11 +355,11 @@ class _Choice:
     busy: Collection[str]
     reporting: dict[tuple[str, str], str]
     agents: dict[str, Agent]
-    #: The streams that have not expired, by scope, VMID and the snapshot without which they cannot be read.
-    streams: dict[tuple[str, int, str], Snapshot]
+    needs: dict[str, Need]
+    given_up: Collection[str]
 
     @classmethod
-    def of(cls, tx: Tx, to_remove: Sequence[Snapshot], now: datetime) -> "_Choice":
+    def of(cls, tx: Tx, to_remove: Sequence[Snapshot], given_up: Collection[str], now: datetime) -> "_Choice":
         reporting = selection_store.reporting(tx, {row.team_id for row in to_remove})
         return cls(
             guests=snapshot_store.guests_of(tx, to_remove),
@@ -324,7 +367,8 @@ class _Choice:
             busy=snapshot_store.in_use(tx, to_remove, now),
             reporting=reporting,
             agents=agent_store.get_many(tx, set(reporting.values())),
-            streams=_streams_by_base(tx, to_remove, now),
+            needs=need.why_needed(tx, to_remove, now),
+            given_up=given_up,
         )
 
     def agent(self, row: Snapshot) -> Agent | None:
@@ -342,8 +386,9 @@ class _Choice:
         presence = self.readings.get_presence(row, guest)
         if presence.exists is False:
             return "gone", ""
-        if reason := self._why_kept(row, now):
-            return "kept_state", reason
+        if (found := self.needs.get(row.id)) and row.id not in self.given_up:
+            is_of_state = found.code not in OF_GUEST  # programs know these three needs by one keyword
+            return "kept_state" if is_of_state else found.code, found.reason
         if guest is None or guest.unknown_since is not None:
             return "unknown", presence.reason or "The state of its guest is unknown."
         if agent is None:
@@ -358,12 +403,6 @@ class _Choice:
             return "refused", error.message
         return "", ""
 
-    def _why_kept(self, row: Snapshot, now: datetime) -> str:
-        if row.kind == KEPT_STATE and not _has_expired(row, now):
-            return f"It is a kept state. 'nanny-ops snapshot show {row.name}' says how to remove it early."
-        stream = self.streams.get((row.scope, row.vmid, row.name))
-        return f"The kept state {stream.name} can only be read together with this snapshot." if stream else ""
-
     def order(
         self, tx: Tx, place: tuple[str, int], snapshots: Sequence[Snapshot], actor: str, until: datetime, now: datetime
     ) -> StoredOrder:
@@ -373,23 +412,17 @@ class _Choice:
         replaced = Known.of(patch_status_store.find(tx, place[0], snapshots[0].target)).replaced
         named = [_doomed(row, replaced.get(row.operation_id or "", [])) for row in snapshots]
         spec = {"snapshots": named, "timeout_seconds": DEFAULT_TIMEOUT, "name": guest.name, "node": guest.node}
+        if given_up := [row.name_on_node for row in snapshots if row.id in self.given_up]:
+            spec["given_up"] = given_up
         created = Draft(target=f"{guest.kind}:{guest.vmid}", vmid=guest.vmid, spec=spec)
         return replace(order_service.build(KIND.name, agent, created, actor, until, now), team_id=snapshots[0].team_id)
 
 
 def _doomed(row: Snapshot, images: list[str]) -> dict[str, Any]:
-    found: dict[str, Any] = {"name": row.name, "operation_id": row.operation_id}
+    found: dict[str, Any] = {"name": row.name_on_node, "operation_id": row.operation_id}
     if row.method == "backup":
-        found |= {"name": backup_name(row.name), "volume": row.name}
+        found["volume"] = row.name
     return found | {"images": images} if images and row.kind != KEPT_STATE else found
-
-
-def _streams_by_base(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> dict[tuple[str, int, str], Snapshot]:
-    wanted = Filter(kind=KEPT_STATE, states=MANAGED_STATES)
-    kept, _ = snapshot_store.page(tx, {row.team_id for row in rows}, wanted, MAX_ROWS, 0)
-    streams = [row for row in kept if row.method == "stream" and not _has_expired(row, now)]
-    states = snapshot_store.reported_states(tx, streams)
-    return {(row.scope, row.vmid, states[row.id].base): row for row in streams if row.id in states}
 
 
 def _plain(result: PruneResult) -> list[Removal]:
@@ -414,6 +447,7 @@ def _store_outcomes(tx: Tx, order: StoredOrder, removals: Iterable[Removal], now
             by = order.id if removal.outcome == "removed" else None
             snapshot.mark(tx, row, STATE_BY_RESULT[removal.outcome], now, removed_by=by, reason=removal.reason)
         else:
-            is_kept = kind == "backup" and removal.outcome == "refused"  # no later attempt would end differently
-            expires_at = None if is_kept else row.expires_at
-            snapshot_store.put(tx, replace(row, reason=removal.reason, expires_at=expires_at), known=True)
+            row = replace(row, reason=removal.reason)
+            if kind == "backup" and removal.outcome == "refused":  # no later attempt would end differently
+                row = replace(row, expires_at=None, state="foreign" if row.kind == KEPT_STATE else row.state)
+            snapshot_store.put(tx, row, known=True)

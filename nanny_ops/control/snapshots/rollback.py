@@ -337,7 +337,7 @@ def _effects(guest: Guest, updates: list[str]) -> list[str]:
     }
     return [
         "All data written to the guest's disks since the snapshot is discarded: files, databases, mail and logs.",
-        f"The current state is kept for {kept_state.DAYS} days, so that you can recover files from it.",
+        "The current state is kept until you remove it or get a reminder, so that you can recover files from it.",
         "The guest's configuration in Proxmox VE is rolled back too.",
         power.get(guest.status, "If the guest runs, it is shut down and started again."),
         f"The updates installed since the snapshot are undone{named}.",

@@ -2,7 +2,7 @@
 
 After a good patch, the job removes snapshots by the count and the age in its order, so that none pile up on a node that
 allows no ``prune`` or works offline. It knows neither their expiries nor the settings. So its order gets limits with
-which it removes none before its time.
+which it removes none before its time, and the names of the copies that are still needed.
 """
 
 from collections.abc import Sequence
@@ -20,6 +20,8 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.interface import is_release_upgrade
 from nanny_ops.control.patch_records.spec import PatchSpec, SnapshotLimits
 from nanny_ops.control.patch_records.store import patch_store
+from nanny_ops.control.pause import store as pause_store
+from nanny_ops.control.snapshots import need
 from nanny_ops.control.snapshots.store import prune_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, SNAPSHOT_HOURS, PatchOptions
@@ -32,16 +34,20 @@ def retention_hours(options: PatchOptions) -> int:
     return SNAPSHOT_HOURS if options.snapshot_max_age_hours is None else options.snapshot_max_age_hours
 
 
-def with_snapshot_limits(tx: Tx, spec: PatchSpec, agent: Agent, vmid: int | None) -> PatchSpec:
+def with_snapshot_limits(tx: Tx, spec: PatchSpec, agent: Agent, vmid: int | None, now: datetime) -> PatchSpec:
     """Return a patch with the limits for its job."""
-    if vmid is None or spec.mode != "apply" or not spec.protect.endswith("snapshot"):
+    if vmid is None or spec.mode != "apply":
+        return spec
+    spec = replace(spec, needed_copies=sorted(need.of_guest(tx, agent.cluster_pk or agent.id, vmid, now)))
+    if not spec.protect.endswith("snapshot"):
         return spec
     earlier = _earlier(tx, agent, vmid)
-    if prune_store.is_pruning_switched_off(tx) or _of_late_failures(tx, earlier, agent.id):
+    is_off = prune_store.is_pruning_switched_off(tx) or pause_store.of_team(tx, agent.team_id, now)
+    if is_off or _of_late_failures(tx, earlier, agent.id):
         return replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
     if earlier and allows_prune(tx, agent):
         ages = [_hours_until_expiry(row) for row in earlier]
-    else:  # each refused removal puts an expiry off, so only the ordered ages ever end
+    else:  # no sweep removes them, so the ordered ages apply also to those without an expiry
         patches = order_store.get_many(tx, [row.operation_id or "" for row in earlier]).values() if earlier else ()
         ages = [retention_hours(patch.request_as(PatchOptions)) for patch in patches if not is_release_upgrade(patch)]
     count = ANY_COUNT if spec.snapshot_keep is None else spec.snapshot_keep
@@ -60,7 +66,9 @@ def retention_warnings(tx: Tx, options: PatchOptions, agent: Agent, vmid: int, s
         return []
     removable = _removable(tx, earlier, agent.id)
     surplus = max(0, len(removable) + 1 - count)  # the new one counts too
-    names = [row.name for row in removable[:surplus] if row.expires_at is None or row.expires_at > start]
+    needed = need.why_needed(tx, removable[:surplus], start)
+    early = [row for row in removable[:surplus] if row.expires_at is None or row.expires_at > start]
+    names = [row.name for row in early if row.id not in needed]
     if not names:
         return []
     return [

@@ -123,6 +123,8 @@ class Plan:
     #: Retention of this guest's nanny-ops snapshots after a successful job: maximum count, and maximum age in hours.
     keep_snapshots: int = 1
     keep_snapshot_hours: int = 72
+    #: The snapshots and backups that stay whatever those limits say, by the names of their records.
+    needed_copies: list[str] = field(default_factory=list)
     #: Seconds without output after which a running script is reported as stalled; 0 never.
     stall_seconds: int = 900
     #: Makes the job a release upgrade; its script is then the agent's own.

@@ -20,7 +20,7 @@ from nanny_ops.machine.procedure.kept_state import expiry
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, KEPT_STATES, Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
-from nanny_ops.machine.proxmox import backup, power, snapshot
+from nanny_ops.machine.proxmox import backup, power, snapshot, zfs_stream
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.snapshot import Snapshot
@@ -156,7 +156,9 @@ class PruneRun:
         if path := self.kept_states.unreadable(self.job.vmid).get(candidate.name):
             self._note(candidate, "failed", expiry.why_unknown(candidate.name, path))
         elif record is None:
-            self._note(candidate, "gone", "It is not on this node.")
+            folder = f"{zfs_stream.FOLDER}/{candidate.name}"
+            advice = f"If the guest has moved, delete the folder {folder} on the storages of its earlier node."
+            self._note(candidate, "gone", f"It is not on this node. {advice}")
         elif record.job_id != candidate.operation_id:
             self._note(candidate, "refused", f"{candidate.operation_id} did not create it; it was not removed.")
         else:

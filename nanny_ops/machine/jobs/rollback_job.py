@@ -39,7 +39,6 @@ from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.machine.targets import target_lock
 from nanny_ops.machine.targets.target import Target
-from nanny_ops.protocol.kept_state import DAYS
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import REASON_CAP
 from nanny_ops.protocol.pve import pending_changes
@@ -196,7 +195,7 @@ class RollbackRun:
     def _done(self) -> str:
         done = f"Guest {self.job.vmid} was rolled back to {self.job.snapshot}."
         if kept := self.journal.facts.kept_states:
-            fate = "was destroyed by the storage, which had it" if kept[-1].is_lost else f"is kept for {DAYS} days"
+            fate = "was destroyed by the storage, which had it" if kept[-1].is_lost else "is kept"
             done = f"{done} Its previous state {fate} as {kept[-1].name}."
         if changes := self.journal.facts.pending_changes:
             return f"{done} The rollback discarded the guest's pending changes ({pending_changes.listed(changes)})."

@@ -23,9 +23,10 @@ from nanny_ops.machine.procedure import preflight, protection_check, start_check
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.kept_state import expiry
 from nanny_ops.machine.procedure.pve_guest import PveGuest
-from nanny_ops.machine.procedure.snapshot_record import BACKUPS, KEPT_STATES, Record, Records
+from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import backup, power, restore_advice, snapshot
+from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
 from nanny_ops.machine.proxmox.task import Upid, has_ended
 from nanny_ops.protocol import kept_state
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -176,7 +177,7 @@ def release(context: JobContext, *, needless: bool) -> str:
         if record.name not in existing:
             context.records.remove(record)
     remaining = [record for record in recorded if record.name in existing]
-    _remove_old_kept_states(context, pve)
+    _remove_leftovers(context)
     for record in _stale(context, remaining, needless):
         try:
             expiry.check_not_needed(context.directory.parent, pve.vmid, record.name)
@@ -193,28 +194,11 @@ def release(context: JobContext, *, needless: bool) -> str:
     return f"{counted(removed, 'snapshot')} of nanny-ops removed, {len(remaining) - removed} kept."
 
 
-def _remove_old_kept_states(context: JobContext, pve: PveGuest) -> None:
-    """Remove the expired kept states that no order has, as on a node that allows no ``prune``."""
-    if context.plan.keep_snapshot_hours >= ANY_AGE:
-        return
-    jobs_dir, now = context.directory.parent, context.now().timestamp()
-    expiry.remove_old_pending_changes(jobs_dir, now)
-    for record in expiry.remove_old_streams(jobs_dir, now):
-        if record.vmid == pve.vmid:
-            _note_removed(context, record.name)
-    records = Records(jobs_dir, KEPT_STATES)
-    for record in records.of(pve.vmid):
-        if expiry.has_expired(record, now):
-            try:
-                snapshot.delete(pve.api, pve.find(), record.name, pace=context.pace, root=context.root)
-            except SnapshotHeld as error:
-                context.notes.append(error.message)
-                continue
-            except GuestLeftLocked as error:
-                context.remember(lock_left=error.message[:4096])
-                raise
-            records.remove(record)
-            _note_removed(context, record.name)
+def _remove_leftovers(context: JobContext) -> None:
+    if context.plan.keep_snapshot_hours < ANY_AGE:
+        jobs_dir, now = context.directory.parent, context.now().timestamp()
+        expiry.remove_unreadable_streams(jobs_dir, Pmxcfs(context.pmxcfs).vmids(), now)
+        expiry.remove_old_pending_changes(jobs_dir, now)
 
 
 def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list[Record]:
@@ -230,7 +214,7 @@ def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list
         stale += kept[: max(0, len(kept) - plan.keep_snapshots)]
     if plan.keep_snapshot_hours < ANY_AGE:
         stale += [record for record in others if now - record.made > plan.keep_snapshot_hours * 3600]
-    return [record for record in remaining if record in stale]
+    return [record for record in remaining if record in stale and record.name not in plan.needed_copies]
 
 
 def _snapshot(context: JobContext, pve: PveGuest) -> str:
@@ -326,6 +310,9 @@ def _make_room(context: JobContext, pve: PveGuest) -> None:
     """Remove backups of ours if the guest has as many protected ones as the storage allows."""
     guest, records = pve.find(), Records(context.directory.parent, BACKUPS)
     recorded = {record.name: record for record in records.of(pve.vmid)}
+    for record in recorded.values():  # a later rollback makes room too, and its order has no such list
+        if record.pinned != (is_needed := record.name in context.plan.needed_copies):
+            records.add(replace(record, pinned=is_needed))
 
     def is_ours(entry: dict[str, Any]) -> bool:
         if kept_state.is_description(str(entry.get("notes"))):
@@ -333,7 +320,9 @@ def _make_room(context: JobContext, pve: PveGuest) -> None:
         return bool(maker_of(str(entry["notes"]))) if entry.get("notes") else backup_name(entry["volid"]) in recorded
 
     try:
-        for volume in backup.in_the_way(pve.api, guest, context.plan.backup_storage, is_ours):
+        for volume in backup.in_the_way(
+            pve.api, guest, context.plan.backup_storage, is_ours, context.plan.needed_copies
+        ):
             backup.remove(pve.api, guest, volume, seconds=snapshot.SECONDS, pace=context.pace)
             context.notes.append(f"Backup {volume} of an earlier patch was removed, to make room for a new one.")
             _note_removed(context, name := backup_name(volume))

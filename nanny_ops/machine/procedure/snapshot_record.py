@@ -26,6 +26,7 @@ class Record:
     job_id: str
     made: float
     #: True until its patch has succeeded. Later jobs leave such a snapshot: it may be the only way back.
+    #: Of a backup: whether the last patch that made one was told that this one is needed.
     pinned: bool = False
     #: The size and time of each file with state outside the snapshot, and the node's mount of each bind mount's source.
     stamps: dict[str, str] = field(default_factory=dict)

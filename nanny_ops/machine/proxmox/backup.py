@@ -6,7 +6,7 @@ is checked first, and the log of the backup is monitored.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
@@ -15,6 +15,7 @@ from nanny_ops.machine.proxmox import snapshot, task
 from nanny_ops.machine.proxmox.guest import is_unfinished, to_int
 from nanny_ops.machine.proxmox.power import Guest, await_idle
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace, Upid, abort, follow
+from nanny_ops.protocol.snapshot import backup_name
 
 Mode = Literal["snapshot", "suspend", "stop"]
 #: Time limit in seconds of a backup, and of the wait for the guest's lock afterwards.
@@ -109,17 +110,20 @@ def newest(backups: list[dict[str, Any]], since: float) -> dict[str, Any] | None
     return max(valid, key=lambda entry: int(entry["ctime"]), default=None)
 
 
-def in_the_way(api: Api, guest: Guest, storage: str, is_ours: Callable[[dict[str, Any]], bool]) -> list[str]:
+def in_the_way(
+    api: Api, guest: Guest, storage: str, is_ours: Callable[[dict[str, Any]], bool], needed: Collection[str] = ()
+) -> list[str]:
     """Return the volumes of ours that must go so that the guest may get another protected backup on a storage.
 
-    The oldest of ours stays, since it may be the only one from before a series of failures. If the others do not make
-    enough room, none is returned. Raises ProxmoxError.
+    The oldest of ours stays, since it may be the only one from before a series of failures. So do the ``needed``
+    ones. If the others do not make enough room, none is returned. Raises ProxmoxError.
     """
     most = int(snapshot.storage_options(api).get(storage, {}).get("max-protected-backups", MAX_PROTECTED))
     protected = [entry for entry in on_storage(api, guest, storage) if entry.get("protected")]
     ours = sorted(filter(is_ours, protected), key=lambda entry: to_int(entry.get("ctime")))
     excess = len(protected) + 1 - most
-    return [str(entry["volid"]) for entry in ours[1 : 1 + excess]] if most > 0 and 0 < excess < len(ours) else []
+    others = [volume for entry in ours[1:] if backup_name(volume := str(entry["volid"])) not in needed]
+    return others[:excess] if most > 0 and 0 < excess <= len(others) else []
 
 
 def remove(api: Api, guest: Guest, volume: str, *, seconds: float, pace: Pace = PACE) -> str:

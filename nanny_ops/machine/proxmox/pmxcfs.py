@@ -1,6 +1,7 @@
 """Read guest configurations from the cluster file system if the agent runs on a node."""
 
 import ipaddress
+import json
 import os
 import re
 import socket
@@ -79,6 +80,13 @@ class Pmxcfs:
         folder = self._root / "nodes" / (self.node() or os.uname().nodename.partition(".")[0])
         certificates = (_first_certificate(folder / name) for name in CERTIFICATES)
         return [item for item in certificates if item]
+
+    def vmids(self) -> set[int] | None:
+        """Return the VMIDs of the whole cluster; None if they cannot be read."""
+        try:
+            return {int(vmid) for vmid in json.loads((self._root / ".vmlist").read_bytes())["ids"]}
+        except (OSError, ValueError, KeyError, TypeError):
+            return None
 
     def stamp(self, node: str, kind: str, vmid: int) -> Stamp:
         """Return time and size of a guest's file. Raises ProxmoxGone, ProxmoxError."""

@@ -19,6 +19,8 @@ from nanny_ops.protocol.logic.package_list import plain
 
 #: The folder of the streams, in the dataset of a storage.
 FOLDER = "nanny-kept"
+#: The file that a stream's folder has until the stream is complete.
+LOG = "send.log"
 #: Seconds for a command that waits for one transaction of the pool, and for a stream.
 SECONDS, SEND_SECONDS = 300, 4 * 3600
 
@@ -85,7 +87,7 @@ def is_folder(path: Path) -> bool:
 
 
 def _send(source: Source, base: str, name: str) -> None:
-    file, log = source.file(name), source.folder(name) / "send.log"
+    file, log = source.file(name), source.folder(name) / LOG
     for folder in (file.parent.parent, file.parent):  # the stream has all secrets of the guest
         folder.mkdir(mode=0o700, exist_ok=True)
     # Without -L, a dataset with large blocks refuses its own stream. With -c, the file is as small as the data on disk.

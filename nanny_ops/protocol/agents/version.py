@@ -6,7 +6,7 @@ An agent ignores the fields of a task that it does not know, so an older one wou
 import re
 
 #: The major and the minor version. Raise it when a release adds something to a task that an agent must not ignore.
-MIN_AGENT = (0, 10)
+MIN_AGENT = (0, 11)
 MIN_AGENT_TEXT = ".".join(map(str, MIN_AGENT))
 
 

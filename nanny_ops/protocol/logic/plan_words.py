@@ -351,6 +351,7 @@ def _snapshot_lifetime(terms: RolloutTerms) -> Iterator[str]:
         if policy.snapshot_keep and policy.snapshot_keep < ANY_COUNT:
             time += f", or until the guest has {counted(policy.snapshot_keep, 'newer one')}"
         yield f"The snapshot of a successful patch stays for {time}."
+    yield f"A snapshot {kept_state.PREVENTS}."
 
 
 def _ways_back(terms: RolloutTerms, targets: Sequence[PlannedTarget], *, has_snapshots: bool) -> Iterator[str]:
@@ -370,7 +371,7 @@ def _ways_back(terms: RolloutTerms, targets: Sequence[PlannedTarget], *, has_sna
         yield f"If {failure} afterwards, the updates are downgraded, and the harmless ones are installed again."
     if remedy.why_no_rollback(facts) is None:
         last_resort = "" if first is Remedy.ROLL_BACK else f"If a downgrade is unsafe or does not help, {rollback}. "
-        yield f"{last_resort}The state that a rollback discards is kept for {counted(kept_state.DAYS, 'day')}."
+        yield f"{last_resort}The state that a rollback discards is kept until you remove it or get a reminder."
 
 
 def _watch(terms: RolloutTerms) -> Iterator[str]:

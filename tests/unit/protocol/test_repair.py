@@ -73,7 +73,7 @@ def test_a_repair_claims_only_what_was_compared(remedies: dict[str, Any], claim:
     assert told.values("failure") == ["before the downgrade: shop.service has failed"]
     assert (told.values("downgraded"), told.values("repair")[1:]) == (["shop 2 to 1"], [claim])
     assert told.values("kept_state") == [
-        "snapshot nanny-kept-a has the state from before the downgrade, until 2027-01-23 02:04 UTC"
+        "snapshot nanny-kept-a has the state from before the downgrade, at least until 2027-01-23 02:04 UTC"
     ]
     assert ("open a" in told.values("recovery")) == bool({"smaller_files", "is_data_unread"} & remedies.keys())
     assert not told.values("data_loss")
@@ -92,7 +92,7 @@ def test_a_rollback_says_why_and_where_the_discarded_state_is(remedies: dict[str
     told = record(patch=task("rolled_back", StepEnd.ROLLED_BACK, [BEFORE_ROLLBACK], last="roll_back", **remedies))
     assert why in told.values("repair")[0]
     assert told.values("data_loss")
-    assert "nanny-kept-b has the state from before the rollback, until 2027-01-23" in told.values("kept_state")[0]
+    assert "nanny-kept-b has the state from before the rollback, until you remove it" in told.values("kept_state")[0]
     assert told.values("recovery")[1::2] == [BEFORE_ROLLBACK.open_command, BEFORE_ROLLBACK.close_command]
     assert told.values("action")[-1] == "copy any missing data from the kept state"
 

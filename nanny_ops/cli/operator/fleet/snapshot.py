@@ -57,7 +57,7 @@ PIPED = COLUMNS | {"state": "state"}
 REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "state", "order": "order", "why": "why"}
 KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
 #: Reasons for which a snapshot stays although it should go.
-OBSTACLES = frozenset({"refused", "cannot", "no_agent", "unknown"})
+OBSTACLES = frozenset({"refused", "cannot", "no_agent", "unknown", "paused"})
 Guest = Annotated[str, typer.Option("--guest", help="Only for this guest: number, name or id.")]
 InAgent = Annotated[str, typer.Option("--agent", help="Only for this agent: id or host name.")]
 InCluster = Annotated[str, typer.Option("--cluster", help="Only in this cluster: id or name.")]
@@ -96,7 +96,7 @@ def show_snapshot(
     if found.recovery and found.there is not False and not as_json:
         _print_recovery(found.recovery)
         if found.recovery.remove_command:
-            typer.echo(f"To remove it before it expires, run:\n  {printable(found.recovery.remove_command)}")
+            typer.echo(f"To remove only this state, run:\n  {printable(found.recovery.remove_command)}")
 
 
 @app.command("rollback")
@@ -113,7 +113,7 @@ def roll_back(
     emergency: Emergency = "",
     as_json: AsJson = False,
 ) -> None:
-    """Roll a guest back to a snapshot of nanny-ops; its current state is kept for 14 days."""
+    """Roll a guest back to a snapshot of nanny-ops; its current state is kept."""
     with connect() as client:
         snapshot_id = _to_roll_back(client, snapshot)
         preview = client.preview_rollback(snapshot_id)
@@ -155,7 +155,8 @@ def prune(
 ) -> None:
     """Remove snapshots of nanny-ops by age or count; by default as configured.
 
-    With both limits, a snapshot is removed if it exceeds either.
+    With both limits, a snapshot is removed if it exceeds either. A snapshot that is still needed is removed only with
+    --guest, and a kept state only with --guest and --keep 0.
     """
     if dry_run and watch:
         raise SettingsError("--dry-run starts no task, so it cannot be combined with --watch.")

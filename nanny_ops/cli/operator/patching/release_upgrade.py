@@ -179,7 +179,7 @@ def continue_upgrade(guest: Guest, no_wait: NoWait = False, as_json: AsJson = Fa
 
 @app.command("rollback")
 def roll_back(guest: Guest, yes: Yes = False, no_wait: NoWait = False, as_json: AsJson = False) -> None:
-    """Roll back an upgrade that waits for a repair; the current state is kept for 14 days."""
+    """Roll back an upgrade that waits for a repair; the current state is kept."""
     if as_json and not yes:
         raise SettingsError("With --json nothing is asked; give --yes.")
     with connect() as client:
@@ -235,7 +235,7 @@ def _confirm(row: ReadinessRow, label: str, rollback: str, wait_minutes: int) ->
         "The guest is checked again, gets a snapshot, and is upgraded and rebooted; its services are down meanwhile."
     )
     wait = f"waits {write_duration(wait_minutes * 60)} for your repair; then it " if wait_minutes else ""
-    undo = f" If it is not as healthy as before, it {wait}is rolled back; the discarded state is kept for 14 days."
+    undo = f" If it is not as healthy as before, it {wait}is rolled back; the discarded state is kept."
     typer.echo("\n".join([*_lines(row), "", steps + undo if rollback == "auto" else steps]), err=True)
     return prompt.confirm(f"Upgrade {label} to Debian 13 now?")
 

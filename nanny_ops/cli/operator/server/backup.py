@@ -90,19 +90,24 @@ def make(installation: Installation, now: datetime) -> Made:
                 _require_whole(database)
         manifest = Manifest(version=__version__, revision=revision, kind=pairing.kind_of(settings), made_at=stamp(now))
         backup.pack(target, manifest, database, settings.data_dir, machine_files=saved.files, as_service=as_service)
-        deleted, notes = _rotate(target, settings.backup_keep)
+        deleted, notes = _rotate(target, revision, settings.backup_keep)
         return Made(target, target.stat().st_size, deleted, [*saved.gaps, *notes])
 
 
-def _rotate(newest: Path, keep: int) -> tuple[list[Path], list[str]]:
+def _rotate(newest: Path, revision: str, keep: int) -> tuple[list[Path], list[str]]:
     """Delete the oldest backups; return them, and a sentence on those of another data directory, which stay.
 
     A control plane that has lost its whole data directory starts as a new one, and only those backups have its data.
+    The newest backup of the previous data format stays too, since no other can undo the upgrade.
     """
     surplus = backup.surplus(newest.parent, keep)
     own = backup.home_of(newest) if surplus else b""
     foreign = [old for old in surplus if backup.home_of(old) not in (own, b"")]
     deleted = [old for old in surplus if old not in foreign]
+    # Reading a revision unpacks the whole file. Of the backups that stay, the oldest is enough to tell.
+    candidates = [*deleted, backup.in_directory(newest.parent)[len(surplus)]] if deleted else []
+    previous = next((old for old in reversed(candidates) if backup.revision_of(old) not in (revision, "")), None)
+    deleted = [old for old in deleted if old != previous]
     for old in deleted:
         old.unlink(missing_ok=True)
     if not foreign:

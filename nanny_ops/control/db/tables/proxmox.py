@@ -263,6 +263,8 @@ snapshots = Table(
     Column("created_at", Instant, nullable=False),
     # When it was made and seen, by the node's clock, and when it expires.
     *instants("made_at", "seen_at", "expires_at"),
+    # When the sweep looks at it again, and when it has sent the reminder of a kept state.
+    *instants("review_at", "reminded_at"),
     UniqueConstraint("scope", "vmid", "kind", "name"),
     Index("ix_snapshots_team_id_made_at", "team_id", "made_at"),
     Index("ix_snapshots_state_expires_at", "state", "expires_at"),

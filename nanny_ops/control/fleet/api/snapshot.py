@@ -5,13 +5,15 @@ from typing import Annotated, Any
 
 from fastapi import Query
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import snapshot
+from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Paging
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.snapshots import rollback
+from nanny_ops.control.snapshots import need, rollback
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.rollback import RollbackPreview
@@ -55,16 +57,21 @@ async def list_snapshots(
         before=before,
         id_prefix=id_prefix,
     )
-    found, total = await control.database.read(
-        lambda tx: snapshot.page(tx, person, wanted, paging.limit, paging.offset, now)
-    )
-    return paging.of(found, total)
+
+    def read(tx: Tx) -> tuple[list[SnapshotRow], int]:
+        rows, total = snapshot_store.page(tx, person.teams, wanted, paging.limit, paging.offset)
+        return need.to_responses(tx, rows, now), total
+
+    return paging.of(*await control.database.read(read))
 
 
 @router.get("/{snapshot_id}", responses=MISSING)
 async def get_snapshot(snapshot_id: str, person: AsPerson, control: Control) -> SnapshotRow:
     """Show a snapshot or backup: the task that made it, whether it exists, and the age of this information."""
-    return await control.database.read(lambda tx: snapshot.show(tx, person, snapshot_id, control.clock()))
+    now = control.clock()
+    return await control.database.read(
+        lambda tx: need.to_responses(tx, [snapshot.get(tx, person, snapshot_id)], now)[0]
+    )
 
 
 @router.get("/{snapshot_id}/rollback", responses=MISSING)

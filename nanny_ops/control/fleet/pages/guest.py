@@ -17,15 +17,16 @@ from nanny_ops.control.console.navigation import proxmox_url
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failures import condition
-from nanny_ops.control.fleet import fleet, guest_search, missing_agent, snapshot
+from nanny_ops.control.fleet import fleet, guest_search, missing_agent
 from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
-from nanny_ops.control.fleet.store import guest_search_store, proxmox_store
+from nanny_ops.control.fleet.store import guest_search_store, proxmox_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.guest_state import attempt, held
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.schedules import patch_times
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.snapshots import need
 from nanny_ops.protocol.text.clock import stamp_optional
 
 router = make_router("/console/guests")
@@ -122,6 +123,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
         row = fleet.measured(tx, person, "guest", guest_id)
         stored = proxmox_store.guest(tx, guest_id, person.teams)
         events, _ = activity_event.page(tx, person, 200, 0, "guest", fleet.object_of(row), 0)
+        copies, _ = snapshot_store.page(tx, person.teams, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0)
         return {
             "guest": fleet.guest(tx, person, guest_id, now),
             "target": target_detail.of_guest(tx, person, guest_id, now),
@@ -129,7 +131,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
             "images": image_query.rows(tx, person.teams, now, guest_id),
             "patch_times": patch_times.of_guest(tx, stored, now),
             "usage": chart_pages.read(tx, row, period, now),
-            "protections": snapshot.page(tx, person, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0, now)[0],
+            "protections": need.to_responses(tx, copies, now),
             "proxmox_url": _proxmox_url(tx, stored),
             "awaited_agent": missing_agent.awaited(tx, stored.scope, stored.node) if stored else "",
             "events": [found for found in events if found["id"] == guest_id][:8],

@@ -15,12 +15,13 @@ from nanny_ops.control.db.transaction import has_prefix
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.protocol.kept_state import KeptState, method_of
 from nanny_ops.protocol.operation import OPEN, Status
+from nanny_ops.protocol.snapshot import backup_name
 
 #: States in which a snapshot or backup may still exist.
 EXISTING_STATES = ("made", "kept", "rolled_back", "foreign")
 #: Those of them for snapshots and backups made by our orders.
 MANAGED_STATES = ("made", "kept", "rolled_back")
-#: The kind of a state that was kept before a rollback or a downgrade. Only its own expiry ends it.
+#: The kind of a state that was kept before a rollback or a downgrade.
 KEPT_STATE = "kept_state"
 
 
@@ -46,12 +47,20 @@ class Snapshot:
     removed_by: str | None = None
     made_at: datetime | None = None
     seen_at: datetime | None = None
+    #: The end of its retention; ``snapshots.need`` may keep it longer.
     expires_at: datetime | None = None
+    review_at: datetime | None = None
+    reminded_at: datetime | None = None
 
     @property
     def method(self) -> str:
         """Return what it is on the node: a snapshot, a backup or a stream."""
         return method_of(self.name) if self.kind == KEPT_STATE else self.kind
+
+    @property
+    def name_on_node(self) -> str:
+        """Return what orders and the node's records call it."""
+        return backup_name(self.name) if self.method == "backup" else self.name
 
 
 @dataclass(frozen=True)
@@ -138,6 +147,13 @@ def of_guests(tx: Tx, scope: str, vmids: Collection[int], *, with_kept_states: b
     return found
 
 
+def kept_states(tx: Tx, teams: Collection[str], vmids: Collection[int] | None = None) -> list[Snapshot]:
+    """Return the kept states that the guests of some teams still have, oldest first; with ``vmids``, only of those."""
+    chosen = snapshots.c.team_id.in_(teams) & snapshots.c.state.in_(MANAGED_STATES) & (snapshots.c.kind == KEPT_STATE)
+    rows = tx.connection.execute(select(snapshots).where(chosen).order_by(snapshots.c.created_at, snapshots.c.id))
+    return [Snapshot(**row._mapping) for row in rows if vmids is None or row.vmid in vmids]
+
+
 def reported_states(tx: Tx, rows: Collection[Snapshot]) -> dict[str, KeptState]:
     """Return, by the id of its row, what the task of each kept state has reported about it."""
     wanted = {(row.operation_id, row.name): row.id for row in rows if row.kind == KEPT_STATE and row.operation_id}
@@ -179,9 +195,10 @@ def page(tx: Tx, teams: Collection[str], wanted: Filter, limit: int, offset: int
     return [Snapshot(**row._mapping) for row in rows], total
 
 
-def expired(tx: Tx, now: datetime, limit: int) -> list[Snapshot]:
-    """Return expired snapshots and backups made by our orders, oldest first."""
-    due = snapshots.c.state.in_(MANAGED_STATES) & (snapshots.c.expires_at <= now)
+def to_review(tx: Tx, now: datetime, limit: int) -> list[Snapshot]:
+    """Return the expired copies of our orders, and all kept states, if the sweep's next look at them is due."""
+    due = snapshots.c.state.in_(MANAGED_STATES) & ((snapshots.c.expires_at <= now) | (snapshots.c.kind == KEPT_STATE))
+    due &= snapshots.c.review_at.is_(None) | (snapshots.c.review_at <= now)
     rows = tx.connection.execute(select(snapshots).where(due).order_by(snapshots.c.expires_at).limit(limit))
     return [Snapshot(**row._mapping) for row in rows]
 

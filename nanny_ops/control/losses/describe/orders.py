@@ -18,8 +18,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.downgrade import PARENT_KIND
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.control.snapshots import prune
-from nanny_ops.protocol.kept_state import DAYS
+from nanny_ops.control.snapshots import need, prune
 from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.logic.remedy import lacks_protection
 from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, Loss
@@ -55,6 +54,11 @@ def remove_snapshots(context: Context) -> Found:
         if state.needs_attention:
             text = f"{order.guest} {state.words}, and loses the rollback to {named(order.snapshots, 'snapshot')}."
             yield Loss(code=NEEDED_SNAPSHOT, text=text, names=[order.guest])
+        needs = need.of_guest(context.tx, agent.cluster_pk or agent.id, int(order.vmid), context.now)
+        for name in order.snapshots:
+            if name in needs and (copy := needs[name].copy):
+                text = f"{order.guest} loses {name}, which may be the only copy of {copy}."
+                yield Loss(code=NEEDED_SNAPSHOT, text=text, names=[order.guest], final=True)
 
 
 def place(context: Context, route: str) -> Found:
@@ -227,6 +231,6 @@ def _unprotected(names: list[str]) -> Loss:
 
 def _rolled_back(name: str, snapshot: str) -> Loss:
     text = (
-        f"All data that {name} has written since {snapshot} is discarded; its files can be recovered for {DAYS} days."
+        f"All data that {name} has written since {snapshot} is discarded; its files can be recovered from a kept state."
     )
     return Loss(code="data", text=text, names=[name], final=True)

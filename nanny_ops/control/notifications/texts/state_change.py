@@ -29,6 +29,7 @@ _HAPPENED = {
     "schedule.skipped": "window skipped",
     "schedule.failed": "schedule failed to start",
     "schedule.overrun": "tasks run past the window",
+    "snapshot.expiring": "discarded data will be deleted",
     "snapshot.found": "snapshots found again",
     "storage.full": "storage nearly full",
     "storage.relieved": "storage has free space again",

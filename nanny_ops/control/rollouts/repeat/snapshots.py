@@ -1,10 +1,11 @@
 """The rule for the snapshots of a run: a guest that works keeps one, which leads back to before all its updates.
 
 Those of its other tries expire. They would undo only a part, and ZFS goes back only to its newest snapshot.
+An earlier one to which the guest was rolled back is in nobody's way, and has the usual retention.
 """
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
@@ -15,6 +16,7 @@ from nanny_ops.control.rollouts.repeat import progress
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.snapshots.interface import retention_hours
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.verdict import DOWN
@@ -79,7 +81,10 @@ def _thin_out(run: Run, target: Target, *, last_expires_at: datetime) -> None:
     kept = way_back(run, target)
     if kept is None:  # a part of the way is better than none
         return
-    for row in _snapshots(run, target):
+    rows, retention = _snapshots(run, target), timedelta(hours=retention_hours(run.request.policy))
+    for row in rows:
         if row.id != kept.id:
             expires_at = last_expires_at if row.operation_id == target.orders.patch else run.now
+            if row.state == "rolled_back" and rows.index(row) < rows.index(kept):
+                expires_at = (row.made_at or row.created_at) + retention
             snapshot_store.put(run.tx, replace(row, expires_at=expires_at), known=True)

@@ -1,6 +1,10 @@
-"""Remove kept states from a node, and spare the snapshots that they need."""
+"""Remove kept states from a node, and spare the snapshots that they need.
+
+Only the control plane knows whether a state is still needed, so a node removes a readable one only on its order.
+"""
 
 import shutil
+from collections.abc import Collection
 from contextlib import suppress
 from pathlib import Path
 
@@ -8,11 +12,6 @@ from nanny_ops.errors import SnapshotHeld
 from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
 from nanny_ops.machine.proxmox import pending, zfs, zfs_stream
 from nanny_ops.protocol.kept_state import LIFETIME
-
-
-def has_expired(record: Record, now: float) -> bool:
-    """Return whether a kept state has had its time."""
-    return now - record.made > LIFETIME.total_seconds()
 
 
 def check_not_needed(jobs_dir: Path, vmid: int, name: str) -> None:
@@ -50,18 +49,26 @@ def remove_stream(records: Records, record: Record) -> None:
     records.remove(record)
 
 
-def remove_old_streams(jobs_dir: Path, now: float) -> list[Record]:
-    """Delete and return the expired streams of all guests, also of those that have left the node. Raises OSError."""
+def remove_unreadable_streams(jobs_dir: Path, vmids: Collection[int] | None, now: float) -> None:
+    """Delete the old streams that a killed job has left incomplete, and those of destroyed guests. Raises OSError.
+
+    ``vmids`` are those of the cluster, None if unknown. A stream cannot be read without the snapshot of its guest.
+    """
     records = Records(jobs_dir, KEPT_STATES)
-    old = [record for record in records.of(None) if record.folders and has_expired(record, now)]
-    for record in old:
-        remove_stream(records, record)
-    return old
+    for record in records.of(None):
+        is_incomplete = any((Path(folder) / zfs_stream.LOG).exists() for folder in record.folders)
+        is_orphan = vmids is not None and record.vmid not in vmids
+        if record.folders and (is_incomplete or is_orphan) and now - record.made > LIFETIME.total_seconds():
+            remove_stream(records, record)
 
 
 def remove_old_pending_changes(jobs_dir: Path, now: float) -> None:
-    """Delete the expired values of pending changes that rollbacks have saved, for all guests. Raises OSError."""
+    """Delete the old values of pending changes that rollbacks have saved, for all guests. Raises OSError.
+
+    Those of a guest stay while the node has the record of one of its kept states.
+    """
+    keeping = {str(record.vmid) for record in Records(jobs_dir, KEPT_STATES).of(None)}
     for file in (jobs_dir.parent / pending.FOLDER).glob("*.json"):
         with suppress(FileNotFoundError):  # another job has removed the file
-            if now - file.stat().st_mtime > LIFETIME.total_seconds():
+            if file.name.partition(".")[0] not in keeping and now - file.stat().st_mtime > LIFETIME.total_seconds():
                 file.unlink()

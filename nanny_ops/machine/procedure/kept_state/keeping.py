@@ -1,4 +1,4 @@
-"""Keep the state of a guest. Its record is written first, so that what a killed job leaves still expires."""
+"""Keep the state of a guest. Its record is written first, so that what a killed job leaves is found."""
 
 from contextlib import suppress
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from nanny_ops.errors import GuestLocked, NoQuorum, ProxmoxError, ProxmoxGone, P
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.kept_state import expiry, recovery
 from nanny_ops.machine.procedure.kept_state.method import Plan, Site
-from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
+from nanny_ops.machine.procedure.snapshot_record import BACKUPS, KEPT_STATES, Record, Records
 from nanny_ops.machine.proxmox import backup, snapshot, zfs_stream
 from nanny_ops.machine.proxmox.task import Upid
 from nanny_ops.protocol import kept_state
@@ -78,7 +78,10 @@ def _back_up(keeper: Keeper, plan: Plan, before: Change) -> str:
         # The newest one has the guest as it was before the faulty patch, whichever job repairs that.
         last_good = backup.newest(of_patches, 0) or {}
         older = {entry["volid"] for entry in of_patches} - {last_good.get("volid")}
-        for volume in backup.in_the_way(pve.api, plan.guest, plan.backup_storage, lambda one: one["volid"] in older):
+        needed = [record.name for record in Records(keeper.jobs_dir, BACKUPS).of(pve.vmid) if record.pinned]
+        for volume in backup.in_the_way(
+            pve.api, plan.guest, plan.backup_storage, lambda one: one["volid"] in older, needed
+        ):
             backup.remove(pve.api, plan.guest, volume, seconds=snapshot.SECONDS, pace=pve.pace)
     note = kept_state.description(keeper.job_id, before)
     created = backup.dump(pve.api, plan.guest, plan.backup_storage, note=note, may_freeze=True, pace=pve.pace)

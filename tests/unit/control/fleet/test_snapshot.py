@@ -210,4 +210,4 @@ def test_a_bind_snapshot_expires_as_usual_and_at_once_after_a_failed_removal(
     site.patch(told=site.report(name="nanny-1-bind"))
     site.wait(hours=hours)
     site.lists(100, "nanny-1-bind", incomplete=incomplete)
-    assert bool(site.database.read_now(lambda tx: snapshot_store.expired(tx, site.now, 1))) is is_due
+    assert bool(site.database.read_now(lambda tx: snapshot_store.to_review(tx, site.now, 1))) is is_due

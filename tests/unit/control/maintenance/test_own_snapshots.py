@@ -47,6 +47,7 @@ from tests.unit.control.schedules.site import ScheduledFleet, schedule_request, 
 from tests.unit.control.sqlite_store import NOW, with_store
 
 SNAPSHOT = "nanny-saturday"
+LATER = NOW + timedelta(hours=1)
 MOVING: dict[str, Any] = {"with_local_disks": True, "restart_containers": True}
 REMOVING = MOVING | {"remove_snapshots": True}
 PROTECTED = {"mode": "apply", "protect": "prefer-snapshot"}
@@ -155,7 +156,7 @@ def with_history(**fields: Any) -> Callable[[Tx], None]:
     def write(tx: Tx) -> None:
         status = patch_status_store.find(tx, "main", "lxc:100")
         assert status is not None
-        failure_history.put(tx, status, failure_history.FailureHistory(**fields))
+        failure_history.put(tx, status, failure_history.FailureHistory(broken_at=LATER, **fields))
 
     return write
 
@@ -164,7 +165,7 @@ def with_regression(*, is_weak: bool) -> Callable[[Tx], None]:
     signal, suspects = "error_line" if is_weak else "service", [SuspectedUpdate(name="nginx", why="unit")]
     ended = "" if is_weak else CRASHED
     symptom = Regression(key="k", signal=signal, subject="nginx.service", how_ended=ended, suspects=suspects)
-    return with_history(regressions=[KnownRegression(symptom=symptom, found_at=NOW, last_seen_at=NOW)])
+    return with_history(regressions=[KnownRegression(symptom=symptom, found_at=LATER, last_seen_at=LATER)])
 
 
 def with_row(**fields: Any) -> Callable[[Tx], None]:
@@ -180,10 +181,10 @@ def switch_off(tx: Tx) -> None:
 @pytest.mark.parametrize(
     ("change", "reason"),
     [
-        (with_history(damage=Damage(order_id="p", text="nginx is down.")), "needs repair"),
-        (with_regression(is_weak=False), "has a regression"),
-        (with_regression(is_weak=True), "a failure occurred after the patch"),
-        (with_history(has_failed=True, is_half_installed=True), "half installed"),
+        (with_history(damage=Damage(order_id="p", text="nginx is down.")), "known to work again"),
+        (with_regression(is_weak=False), "a failure after its patch is open"),
+        (with_regression(is_weak=True), "a failure after its patch is open"),
+        (with_history(has_failed=True, is_half_installed=True), "known to work again"),
         (with_row(expires_at=None), "a patch that had problems"),
         (with_row(state="foreign"), "No finished patch"),
         (switch_off, "snapshot_prune is off"),

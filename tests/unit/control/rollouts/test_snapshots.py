@@ -20,10 +20,10 @@ pytestmark = pytest.mark.safeguard
 HOUR = timedelta(hours=1)
 
 
-def store(monkeypatch: pytest.MonkeyPatch, patches: str) -> dict[str, datetime]:
+def store(monkeypatch: pytest.MonkeyPatch, patches: str, state: str = "kept") -> dict[str, datetime]:
     """Give guest 100 a snapshot for each patch, and its namesake in another cluster one; return the new expiries."""
     guest = {"team_id": "", "scope": "far", "target": "lxc:100", "vmid": 100, "agent_id": "pve1"}
-    row = Snapshot(id="other", kind="snapshot", name="", state="kept", state_at=EPOCH, created_at=EPOCH, **guest)
+    row = Snapshot(id="other", kind="snapshot", name="", state=state, state_at=EPOCH, created_at=EPOCH, **guest)
     own = [replace(row, id=key, scope="lab", operation_id=key) for key in patches.split()]
     expiries: dict[str, datetime] = {}
     monkeypatch.setattr(snapshot_store, "of_rollout", lambda *_: {("far", "lxc:100"): [row], ("lab", "lxc:100"): own})
@@ -31,6 +31,14 @@ def store(monkeypatch: pytest.MonkeyPatch, patches: str) -> dict[str, datetime]:
         snapshot_store, "put", lambda _tx, one, known: known and expiries.update({one.id: one.expires_at})
     )
     return expiries
+
+
+def test_an_earlier_snapshot_to_which_the_guest_was_rolled_back_has_the_usual_retention(
+    orders: Orders, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    expiries = store(monkeypatch, "p0 p1", "rolled_back")
+    snapshots.after_tries(orders.run(), target("failed passed"))
+    assert expiries == {"p0": EPOCH + 72 * HOUR}
 
 
 @pytest.mark.parametrize(

@@ -79,7 +79,7 @@ def test_a_bind_snapshot_outlasts_its_rollout(sim: SimulatedFleet, db, checks: t
     db.protection = replace(db.protection, name="nanny-1-bind")
     db.probed, db.probed_after_rollback = checks
     play(sim)
-    assert sim.database.read_now(lambda tx: snapshot_store.expired(tx, sim.now, 1)) == []
+    assert sim.database.read_now(lambda tx: snapshot_store.to_review(tx, sim.now, 1)) == []
 
 
 def test_weak_evidence_after_the_reboot_rolls_nothing_back(sim: SimulatedFleet, db) -> None:

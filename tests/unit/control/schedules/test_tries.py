@@ -91,7 +91,7 @@ def test_the_second_patch_is_not_mailed_and_its_snapshot_is_the_way_back_to_the_
     ]
     fleet.database.write_now(lambda tx: prune.sweep(tx, fleet.now))
     fleet.run(HOUR)
-    assert sorted(fleet.guests["shop"].kept) == [search.snapshot]
+    assert sorted(fleet.guests["shop"].kept) == ["nanny-2-100", search.snapshot]  # it was rolled back to the first
 
 
 class BreaksAtBoot(PackagedFleet):

@@ -1,4 +1,4 @@
-"""A kept state stays for 14 days whatever else is removed, and is never taken for the snapshot of a patch."""
+"""The state from before a harmless downgrade stays for 14 days, and is no snapshot of a patch."""
 
 from dataclasses import asdict, replace
 from datetime import datetime

@@ -84,7 +84,7 @@ def test_the_kept_state_is_listed_with_its_commands(
         f"/api/orders/{fleet.post('/api/orders', json=ORDER).json()['id']}/result", json=result
     ).is_success
     (row,) = fleet.get("/api/snapshots?kind=kept_state").json()["items"]
-    assert (row["recovery"]["open_command"], row["expires_at"]) == ("mount <kept>", stamp(now + timedelta(days=14)))
+    assert (row["recovery"]["open_command"], row["expires_at"]) == ("mount <kept>", None)
     assert "is a kept state" in fleet.post("/api/orders", json=ORDER | {"snapshot": "nanny-kept-1"}).text
     page = sign_in_as(fleet, "operator").get("/console/guests/guest-100").text
     assert "<pre>mount &lt;kept&gt;</pre>" in page
@@ -191,7 +191,9 @@ def test_the_console_says_what_is_lost_and_orders_once(fleet: TestClient, consol
     page = preview.replace("/api/", "/console/")
     assert f'href="{page}"' in console.get("/console/guests/guest-100").text
     text = html.unescape(console.get(page).text)
-    assert [words for words in ("kept for 14 days", "started again", "locked (backup)") if words not in text] == []
+    assert [
+        words for words in ("kept until you remove it", "started again", "locked (backup)") if words not in text
+    ] == []
     assert "Roll back and discard" not in sign_in_as(fleet, "viewer").get(page).text
     for _ in range(2):
         answer = submit(console, page, "/console/rollbacks", agent_id="a1", vmid="100", snapshot="nanny-1", key="k")

@@ -166,7 +166,7 @@ def site(database: Database, now: datetime) -> Site:
 def limits_of(site: Site, vmid: int | None = 100, **terms: Any) -> SnapshotLimits | None:
     spec = PatchSpec(**TERMS | terms)
     return site.write(
-        lambda tx: snapshot_retention.with_snapshot_limits(tx, spec, agent_store.find(tx, "a1"), vmid)
+        lambda tx: snapshot_retention.with_snapshot_limits(tx, spec, agent_store.find(tx, "a1"), vmid, site.now)
     ).snapshot_limits
 
 

@@ -157,3 +157,18 @@ def test_a_kept_state_of_a_later_job_never_replaces_the_backup_of_the_last_patch
     plan = method.Plan(method="backup", guest=context.pve.find(), volumes={}, storages={}, backup_storage="store")
     keeping.keep(keeper, plan, "downgrade")
     assert node.removed() == removed
+
+
+def test_no_needed_backup_makes_room_for_a_patch_or_for_a_later_kept_state(tmp_path: Path) -> None:
+    node = BackupNode(most=4)
+    node.add(OURS, OURS, OURS, OURS)
+    record(tmp_path, "store:1")
+    assert patch(tmp_path, node, needed_copies=[backup_name("store:1")]) is Outcome.OK
+    assert node.removed() == [2]
+    node.backups[-1].update(OURS, protected=1)
+    context = Play(tmp_path / "later", Plan(), node).context()
+    site = method.Site(pve=context.pve, root=context.root, base="")
+    keeper = keeping.Keeper(site=site, journal=context.journal, jobs_dir=tmp_path / "jobs", job_id="undo-1", now=0)
+    plan = method.Plan(method="backup", guest=context.pve.find(), volumes={}, storages={}, backup_storage="store")
+    keeping.keep(keeper, plan, "downgrade")
+    assert node.removed() == [2, 3]

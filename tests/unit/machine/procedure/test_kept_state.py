@@ -172,17 +172,14 @@ def test_no_command_starts_a_guest(node: Node, storage: Storage, kind: str, disk
     assert "start" not in state.open_command + state.close_command
 
 
-@pytest.mark.parametrize(
-    ("age", "stays"), [(LIFETIME.total_seconds() - 600, True), (LIFETIME.total_seconds() + 1, False)]
-)
-def test_a_later_patch_removes_a_kept_state_only_after_its_time(node: Node, age: float, stays: bool) -> None:
+def test_a_later_patch_removes_no_kept_state_at_any_age(node: Node) -> None:
     patched(node, rootfs=THIN)
     (state,) = node.roll_back(101).kept_states
-    node.pve.time += age
+    node.pve.time += 400 * 86400
     context = node.patch(101, 2)
     strict = replace(context.plan, keep_snapshots=1, keep_snapshot_hours=1)
     protection.release(replace(context, plan=strict), needless=False)
-    assert (state.name in node.pve.state.guests[101].snapshots) is stays
+    assert state.name in node.pve.state.guests[101].snapshots
     assert state.name not in context.journal.facts.strays
 
 
@@ -200,6 +197,39 @@ def test_saved_pending_changes_of_any_guest_expire_like_a_kept_state(node: Node,
     else:
         assert node.prune(101, Doomed(name="nanny-1", operation_id="patch-1")).outcome == "ok"
     assert [file.name for file in folder.iterdir()] == ["102.recent.json"]
+
+
+@pytest.mark.parametrize("needed", [[], ["nanny-1"]])
+def test_a_patch_removes_no_snapshot_that_its_order_names_as_needed(node: Node, needed: list[str]) -> None:
+    patched(node, rootfs=THIN)
+    context = node.patch(101, 2)
+    context.records.add(Record(vmid=101, name="nanny-1", job_id="patch-1", made=1))
+    strict = replace(context.plan, keep_snapshots=0, keep_snapshot_hours=1, needed_copies=needed)
+    protection.release(replace(context, plan=strict), needless=False)
+    assert [name for name in node.pve.state.guests[101].snapshots if name == "nanny-1"] == needed
+
+
+@pytest.mark.parametrize(
+    ("vmlist", "file", "days", "stays"),
+    [
+        ('{"version": 3, "ids": {"102": {"node": "pve2", "type": "lxc"}}}', "rootfs.zfs", 400, True),
+        ('{"version": 3, "ids": {"102": {"node": "pve1", "type": "lxc"}}}', zfs_stream.LOG, 15, False),
+        ('{"version": 3, "ids": {"102": {"node": "pve1", "type": "lxc"}}}', zfs_stream.LOG, 0, True),
+        ('{"version": 3, "ids": {"101": {"node": "pve1", "type": "lxc"}}}', "rootfs.zfs", 15, False),
+        ("", "rootfs.zfs", 400, True),
+    ],
+    ids=["moved", "killed job", "running job", "destroyed", "guests unknown"],
+)
+def test_a_node_removes_a_stream_by_itself_only_if_nobody_can_read_it(
+    tmp_path: Path, vmlist: str, file: str, days: int, stays: bool
+) -> None:
+    (folder := tmp_path / "nanny-kept/nanny-kept-1-zfs").mkdir(parents=True)
+    (folder / file).touch()
+    (tmp_path / ".vmlist").write_text(vmlist)
+    record = Record(vmid=102, name=folder.name, job_id="job", made=0, base="nanny-1", folders=[str(folder)])
+    Records(tmp_path / "jobs", KEPT_STATES).add(record)
+    expiry.remove_unreadable_streams(tmp_path / "jobs", Pmxcfs(tmp_path).vmids(), days * 86400)
+    assert folder.exists() is stays
 
 
 def test_the_snapshot_of_a_stream_stays_until_the_stream_goes(node: Node, tmp_path: Path) -> None:

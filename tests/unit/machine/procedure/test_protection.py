@@ -11,6 +11,7 @@ from nanny_ops.machine.procedure import protection
 from nanny_ops.machine.procedure.job_context import Skip
 from nanny_ops.machine.procedure.snapshot_record import Record
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.protocol.kept_state import PREVENTS
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
 from tests.fakes.guest_node import GuestNode
@@ -207,5 +208,6 @@ def test_snapshot_description_gives_the_reason_the_expiry_and_the_command(
     assert taken["description"].splitlines() == [
         "Made before operation op-1; nanny-ops took this snapshot so that the patch can be rolled back.",
         f"Expires: {expiry}; 'nanny-ops snapshot list' shows the expiry that applies.",
+        f"Until its removal, the snapshot {PREVENTS}.",
         "Result: nanny-ops patch show op-1",
     ]

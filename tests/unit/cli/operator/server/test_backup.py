@@ -16,6 +16,7 @@ from nanny_ops.cli.operator.accounts.user import app as people
 from nanny_ops.cli.operator.server.db import app
 from nanny_ops.cli.operator.server.recovery import kept_file
 from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin import backup
 from nanny_ops.control.app import open_database
 from nanny_ops.control.holds.store import hold_store
 from nanny_ops.control.playbooks.folder import Folders
@@ -126,6 +127,22 @@ def test_backups_of_a_lost_data_directory_are_not_rotated(tmp_path: Path) -> Non
         old.append(made.rename(made.with_name(f"nanny-ops-{year}0101T000000Z.tar.gz")))
     assert str(old[0]) in db(tmp_path, "backup", NANNY_BACKUP_KEEP="1").stderr
     assert [file.exists() for file in old] == [True, False]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("revisions", "left"), [("1 2 2 now now", [2, 4]), ("1 1 2", [2]), ("now now", [1])])
+def test_the_newest_backup_of_the_previous_data_format_is_not_rotated(
+    tmp_path: Path, revisions: str, left: list[int]
+) -> None:
+    with_store(tmp_path / "data")
+    made, files = Path(db(tmp_path, "backup").stdout.split()[0]), []
+    for number, revision in enumerate(revisions.replace("now", backup.revision_of(made)).split()):
+        manifest = backup.Manifest(version="0.1.0", revision=revision, kind="sqlite", made_at="")
+        target = made.with_name(f"nanny-ops-202{number}0101T000000Z.tar.gz")
+        files.append(backup.pack(target, manifest, tmp_path / "data/nanny-ops.db", tmp_path / "data"))
+    made.unlink()
+    assert db(tmp_path, "backup", NANNY_BACKUP_KEEP="2").exit_code == 0
+    assert [number for number, file in enumerate(files) if file.exists()] == left
 
 
 def test_a_restore_names_a_newer_hold(tmp_path: Path, kept: Path) -> None:

@@ -4,8 +4,14 @@ from datetime import datetime, timedelta
 
 import pytest
 from fastapi.testclient import TestClient
+from sqlalchemy import select, update
 
-from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.proxmox import guests, snapshots
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.snapshots.snapshot_update import remember_kept_states
+from nanny_ops.protocol.kept_state import KeptState
+from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.overview import overview_of
 
@@ -47,7 +53,7 @@ def losses(sim: PackagedFleet) -> list[str]:
     return [value for state in overview_of(sim).states for value in state.record.values("data_loss")]
 
 
-def test_discarded_data_is_shown_for_seven_days_despite_later_patches(sim: PackagedFleet, console: TestClient) -> None:
+def test_a_loss_without_a_kept_state_is_shown_for_seven_days(sim: PackagedFleet, console: TestClient) -> None:
     began = sim.now
     sim.schedule()
     sim.check()
@@ -60,6 +66,22 @@ def test_discarded_data_is_shown_for_seven_days_despite_later_patches(sim: Packa
     sim.now = began + timedelta(days=7)
     assert losses(sim) == lost
     sim.now += timedelta(hours=6)
+    assert losses(sim) == []
+
+
+def test_discarded_data_is_shown_until_its_kept_state_is_removed(sim: PackagedFleet) -> None:
+    sim.order("shop")
+    lost, write = losses(sim), sim.database.write_now
+    (patch,) = write(lambda tx: tx.connection.scalars(select(operations.c.id).filter_by(outcome="rolled_back")).all())
+    state = KeptState(name="nanny-kept-1", method="snapshot", before="rollback", made_at=stamp(sim.now))
+    write(lambda tx: remember_kept_states(tx, order_store.find(tx, patch), [state], sim.now))
+    sim.publish("cart")
+    patch_again(sim)
+    sim.now += timedelta(days=89)
+    assert losses(sim) == lost != []
+    (shown,) = overview_of(sim).states
+    assert "snapshot prune --guest shop --keep 0" in " ".join(shown.record.values("note"))
+    write(lambda tx: tx.connection.execute(update(snapshots).values(state="removed")))
     assert losses(sim) == []
 
 

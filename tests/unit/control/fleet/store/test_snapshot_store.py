@@ -30,9 +30,9 @@ def test_rows_are_found_by_team_name_and_expiry(database: Database, now: datetim
         assert database.read_now(lambda tx: snapshot_store.find(tx, "s1", ["team-9"])) is None
         assert database.read_now(lambda tx: snapshot_store.page(tx, ["team-9"], Filter(), 9, 0)) == ([], 0)
         assert database.read_now(lambda tx: snapshot_store.named(tx, "c1", 100, "snapshot", "nanny-2")) == strange
-        expired = database.read_now(lambda tx: snapshot_store.expired(tx, from_micros(9), 10))
+        expired = database.read_now(lambda tx: snapshot_store.to_review(tx, from_micros(9), 10))
         assert sorted(expired, key=lambda row: row.id) == [ROW, backup]
-        assert database.read_now(lambda tx: snapshot_store.expired(tx, from_micros(8), 10)) == []
+        assert database.read_now(lambda tx: snapshot_store.to_review(tx, from_micros(8), 10)) == []
         assert len(database.read_now(lambda tx: snapshot_store.page(tx, [TEAM], Filter(before=now), 9, 0))[0]) == 3
     with pytest.raises(IntegrityError):
         database.write_now(lambda tx: snapshot_store.put(tx, replace(ROW, id="s4"), known=False))
