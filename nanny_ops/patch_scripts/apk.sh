@@ -18,6 +18,7 @@ manager=apk program=apk
 family='Alpine Linux and what else is like it'
 lock_words='unable to lock database|failed to lock'
 . "${0%/*}/common.sh"
+. "${0%/*}/architectures.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/next_boot.sh"
@@ -32,6 +33,7 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/profile.sh"
 . "${0%/*}/versions.sh"
 . "${0%/*}/node.sh"
+. "${0%/*}/vendors.sh"
 . "${0%/*}/runtime.sh"
 . "${0%/*}/coverage.sh"
 . "${0%/*}/unsupplied.sh"
@@ -117,7 +119,7 @@ read_plan() { # of a simulation
         $1 != "Reinstalling" && $4 == "->" { print $2, $3, $5, $6 }' | grep -v "^$pin_package$tab" | sort -u
 }
 why_left() { # name
-    if is_excluded "$1"; then echo excluded; return; fi
+    if is_excluded "$1" && ! grep -q -s -x -F -e "$1" "$work/from-vendors"; then echo excluded; return; fi
     if grep -q -x -F -e "$1" "$work/locked"; then echo held; return; fi
     if cut -f 1 "$work/unfetched" | grep -q -x -F -e "$1"; then echo not_fetched; return; fi
     echo kept_back
@@ -320,6 +322,25 @@ plan() { # words
     }
     read_plan >"$work/planned"
 }
+list_origins() { # writes name, version and repository of each offer of the planned packages to $work/origins
+    # shellcheck disable=SC2046 # names hold no blanks
+    apk_ policy $(cut -f 1 "$work/planned")
+    code=$?
+    awk -v OFS='\t' '/ policy:$/ { name = $1; next } /^  [^ ].*:$/ { version = $1; sub(/:$/, "", version); next }
+        /^    / && $1 !~ /lib\/apk\/db\/installed|^\/var\/tmp\/nanny-|^etc\/apk\/cache/ { print name, version, $NF }' "$said" >"$work/origins"
+    return "$code"
+}
+# As vendors.sh describes it: exclude each planned upgrade that no repository of Alpine offers. Edge counts only on edge.
+exclude_other_repositories() {
+    : >"$work/from-vendors"
+    $distribution_only && [ -s "$work/planned" ] || return 0
+    { list_own_repositories && list_origins; } || fail 100 "apk cannot list the origins of the updates$(describe_cause "$said.errors" "$said")."
+    awk -F '\t' -v release="$(release VERSION_ID)" "$awk_address"'FILENAME == ARGV[1] { is_own[$0] = 1; next }
+        FILENAME == ARGV[2] { if ((address($3) in is_own) || release ~ /_/ && address($3) ~ /\/edge\/(main|community)$/) own[$1, $2] = 1; next }
+        $2 != "" && $3 != "" && !(($1, $3) in own) { print $1 }
+    ' "$work/own-repositories" "$work/origins" "$work/planned" | matching "$work/exclude" not >"$work/from-vendors"
+    cat "$work/from-vendors" >>"$work/exclude"
+}
 caught() { # the first package of the plan that must not change
     matching "$work/staying" <"$work/planned" | sed -n "1s/$tab.*//p"
 }
@@ -357,6 +378,7 @@ plan_chosen() {
     fi
 }
 plan "$@"
+exclude_other_repositories
 cp "$work/exclude" "$work/staying"
 if $only_given || [ -s "$work/exclude" ]; then plan_others; fi
 
@@ -394,11 +416,7 @@ fi
 
 # The repository and size of each package, from the indexes.
 if [ -s "$work/planned" ]; then
-    # shellcheck disable=SC2046 # names hold no blanks
-    apk_ policy $(cut -f 1 "$work/planned")
-    awk '/ policy:$/ { name = $1; next } /^  [^ ].*:$/ { version = $1; sub(/:$/, "", version); next }
-        /^    / && $1 !~ /lib\/apk\/db\/installed|^\/var\/tmp\/nanny-|^etc\/apk\/cache/ && !((name, version) in seen) { where = $NF; sub(/^@[^ ]* /, "", where)
-            seen[name, version] = 1; print name "\t" version "\t" where }' "$said" >"$work/origins"
+    list_origins
     indexes=$root/etc/apk/cache
     if [ ! -d "$indexes" ]; then indexes=$root/var/cache/apk; fi
     if $dry_run || $fetched; then indexes=$work/cache; fi
@@ -406,7 +424,7 @@ if [ -s "$work/planned" ]; then
         tar -xzOf "$index" APKINDEX 2>/dev/null
     done | tee "$work/index" | awk -F : '$1 == "P" { name = $2 } $1 == "V" { version = substr($0, 3) }
         $1 == "S" { size = $2 } $0 == "" { if (name != "") print name "\t" version "\t" size; name = "" }' >"$work/sizes"
-    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { from[$1 FS $2] = $3; next } FILENAME == ARGV[2] { size[$1 FS $2] = $3; next }
+    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { if (!seen[$1, $2]++) from[$1 FS $2] = $3; next } FILENAME == ARGV[2] { size[$1 FS $2] = $3; next }
         { print $1, $2, $3, from[$1 FS $3], "", size[$1 FS $3] }' "$work/origins" "$work/sizes" "$work/planned" >"$work/plan"
 fi
 

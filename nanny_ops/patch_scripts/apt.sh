@@ -22,6 +22,7 @@ self=apt.sh
 family='Debian and its kin'
 name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/common.sh"
+. "${0%/*}/architectures.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/next_boot.sh"

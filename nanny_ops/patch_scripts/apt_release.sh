@@ -17,6 +17,7 @@ self=apt_release.sh
 family=Debian
 name_pattern='[a-z0-9][a-z0-9+.-]*'
 . "${0%/*}/common.sh"
+. "${0%/*}/architectures.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/inventory.sh"

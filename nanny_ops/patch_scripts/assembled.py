@@ -11,7 +11,7 @@ SHARED = (
     "profile.sh", "next_boot.sh", "boot_loader.sh", "boot_report.sh", "downloads.sh", "node.sh", "runtime.sh",
     "init_scripts.sh", "boot_devices.sh", "coverage.sh", "loaded_code.sh", "other_release.sh", "boot_network.sh",
     "vendors.sh", "saved.sh", "save.sh", "downgrade.sh", "originals.sh", "pins.sh", "recorded_pins.sh",
-    "manager.sh", "unsupplied.sh", "overwritten.sh",
+    "manager.sh", "unsupplied.sh", "overwritten.sh", "architectures.sh",
 )  # fmt: skip
 #: The parts of one package manager.
 PARTS = ("apt_", "rpm_", "dnf_", "zypper_", "apk_")

@@ -17,6 +17,7 @@ manager=dnf program=dnf
 family='Fedora, and RHEL, CentOS, AlmaLinux, Rocky and Oracle Linux from version 8 on'
 lock_words='another copy is running|waiting for process with pid|failed to obtain .*lock'
 . "${0%/*}/common.sh"
+. "${0%/*}/architectures.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/next_boot.sh"
@@ -71,6 +72,9 @@ dnf_() { # dnf with the common options; the private folders of a dry run are in 
     ! $is_cached || set -- "$@" --cacheonly
     $five || set -- "$@" --setopt=exit_on_lock=True
     unlocked "$@"
+}
+dnf_labels() { # file of names and versions; prints them as arguments of dnf
+    awk -F '\t' "$awk_plain_name"'{ name = plain_name($1); print name "-" ($2 ~ /:/ ? "" : "0:") $2 substr($1, length(name) + 1) }' "$1"
 }
 # dnf5 does not say which repository it skips, so it must skip none by itself; those that fail are in $disabled.
 if $five; then skip=False; else skip=True; fi
@@ -154,9 +158,9 @@ query() { # file, arguments of repoquery; writes name, version, repository, size
     into=$1
     shift
     dnf_ -q "$unfiltered" repoquery "$@" --qf "$format" || fail 100 "dnf cannot list updates$(describe_cause "$said.errors" "$said")."
-    grep '	' "$said" | awk -F '\t' -v OFS='\t' -v native="$native" '{ version = $3
+    grep '	' "$said" | awk -F '\t' -v OFS='\t' "$awk_full_name"'{ version = $3
         sub(/^(0|\(none\)):/, "", version)
-        print ($2 == native || $2 == "noarch" ? $1 : $1 "." $2), version, $4, $5, $6 }' | sort -u >"$into"
+        print full_name($1, $2), version, $4, $5, $6 }' | sort -u >"$into"
 }
 list_offered() {
     query "$work/offered" --upgrades --latest-limit=1
@@ -279,13 +283,8 @@ plan_chosen() { # writes the arguments for the upgrade to $work/named
         return
     fi
     # Name the versions, so that exactly the listed packages are installed.
-    choose "$work/all" | while IFS="$tab" read -r name version; do
-        case $version in *:*) ;; *) version=0:$version ;; esac
-        case $name in
-            *.i?86 | *."$native") echo "${name%.*}-$version.${name##*.}" ;;
-            *) echo "$name-$version" ;;
-        esac
-    done >"$work/named"
+    choose "$work/all"
+    dnf_labels "$work/chosen" >"$work/named"
     : >"$work/plan"
     # shellcheck disable=SC2046 # names hold no blanks
     if [ -s "$work/named" ]; then plan "$work/plan" upgrade $(cat "$work/named"); fi

@@ -11,8 +11,7 @@ download() {
     exclusions='' is_cached=false
     if $five; then set -- download; else set -- reinstall --downloadonly --setopt=install_weak_deps=False; fi
     # shellcheck disable=SC2046 # names hold no blanks
-    dnf_ "$unfiltered" --setopt=keepcache=True '--setopt=*.metadata_expire=-1' "$@" --destdir="$fetched_folder" $(
-        awk -F '\t' "$awk_plain_name"'{ name = plain_name($1); print name "-" ($2 ~ /:/ ? "" : "0:") $2 substr($1, length(name) + 1) }' "$work/wanted")
+    dnf_ "$unfiltered" --setopt=keepcache=True '--setopt=*.metadata_expire=-1' "$@" --destdir="$fetched_folder" $(dnf_labels "$work/wanted")
 }
 cached_files() {
     # shellcheck disable=SC2046 # dnf allows no blanks either

@@ -20,12 +20,12 @@ function is_nvidia_driver(name, version) {
 }
 '
 # awk: why a container cannot have a version, or nothing; needs the variables that match_node sets.
-awk_conflict=$awk_version'function reopens_sysctls(name, version) { # since the fix of CVE-2025-52881
+awk_conflict=$awk_version$awk_plain_name'function reopens_sysctls(name, version) { # since the fix of CVE-2025-52881
     if (name == "containerd.io") return !is_below(version, "1.7.28-2")
     return name == "runc" && (!is_below(version, "1.3.3") || !is_below(version, "1.2.8") && is_below(version, "1.3"))
 }
 function conflict(name, old, new) {
-    sub(/(:.*|\.(i686|x86_64))$/, "", name)
+    sub(/:.*/, "", name); name = plain_name(name)
     if (old == "" || new == "") return ""
     if (driver != "" && is_nvidia_driver(name, old) && upstream(new) != driver "" && upstream(new) != upstream(old) &&
         (upstream(old) == driver "" || !is_below(new, driver))) return "nvidia"

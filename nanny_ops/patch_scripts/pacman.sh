@@ -17,6 +17,7 @@ manager=pacman program=pacman
 family='Arch Linux, Manjaro, EndeavourOS and what else is like Arch'
 lock_words='unable to lock database'
 . "${0%/*}/common.sh"
+. "${0%/*}/architectures.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/next_boot.sh"

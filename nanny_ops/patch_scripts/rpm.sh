@@ -29,7 +29,7 @@ install_times() {
 # by a transaction that was interrupted between installing the new version and erasing the old one.
 doubled() {
     rpm -qa --qf '%{INSTALLTIME}\t%{NAME}.%{ARCH}\t%{NAME}-%{VERSION}-%{RELEASE}.%{ARCH}\n' 2>/dev/null |
-        grep -v -E '	(gpg-pubkey|kernel|installonlypkg)' | sort -t '	' -k 2,2 -k 1,1rn |
+        grep -v -E '	(gpg-pubkey|kernel|installonlypkg)' | sed 's/\(x86_64\)_v[0-9]	/\1	/' | sort -t '	' -k 2,2 -k 1,1rn |
         awk -F '\t' '$2 == last { print $3 } { last = $2 }' >"$work/doubled"
     # Kernels and their modules declare in their provides that several versions can be installed.
     [ -s "$work/doubled" ] || return 1
@@ -114,11 +114,8 @@ with_owners() { # file of paths
 
 # Whether each package is a security update, by the names in $work/security: null where unknown ($has_security).
 flagged() {
-    awk -F '\t' -v OFS='\t' -v classified="$has_security" 'FILENAME == ARGV[1] { secure[$1] = 1; next }
-        { name = $1
-          sub(/\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", name)
-          $5 = classified != "true" || $3 == "" ? "null" : (name in secure ? "true" : "false")
-          print }' "$work/security" -
+    awk -F '\t' -v OFS='\t' -v classified="$has_security" "$awk_plain_name"'FILENAME == ARGV[1] { secure[$1] = 1; next }
+        { $5 = classified != "true" || $3 == "" ? "null" : (plain_name($1) in secure ? "true" : "false"); print }' "$work/security" -
 }
 
 # Extract the name from the last name-version-release.architecture on each line of an advisory list.
@@ -130,9 +127,7 @@ packages_in() {
 # Convert a transaction's rows ($work/table) to a plan. New kernels are installed next to the old ones.
 planned() { # file
     awk -F '\t' -v OFS='\t' '$1 ~ /^(Upgrading|Updating|Installing|Downgrading)/ { print $2, $4, $3, $5, $6 }' "$work/table" |
-        awk -F '\t' -v OFS='\t' -v native="$native" '{ sub(/^0:/, "", $2)
-            if ($3 != native && $3 != "noarch") $1 = $1 "." $3
-            print $1, $2, $4, $5 }' >"$work/incoming"
+        awk -F '\t' -v OFS='\t' "$awk_full_name"'{ sub(/^0:/, "", $2); print full_name($1, $3), $2, $4, $5 }' >"$work/incoming"
     awk -F '\t' '$1 ~ /^(Removing|Replacing)/ { print $2 "\t" $4 "\t" $3 }' "$work/table" | by_name |
         awk -F '\t' 'FILENAME == ARGV[1] { comes[$1] = 1; next } !($1 in comes)' "$work/incoming" - >"$work/outgoing"
     {
@@ -194,7 +189,7 @@ release_package() {
 # - The repository replaces a package of the distribution with one built for a later release: AppStream, for example,
 #   has no release package. A vendor's package counts only after another sign was found, as when $releasever was changed.
 find_other_releases() { # release package
-    awk -F '\t' -v OFS='\t' -v manager="$manager" -v package="$1" -v own="$(release VERSION_ID)" "$awk_releases"'
+    awk -F '\t' -v OFS='\t' -v manager="$manager" -v package="$1" -v own="$(release VERSION_ID)" "$awk_releases$awk_plain_name"'
         function mark(repository, release) { if (!(repository in other)) { other[repository] = release; count++ } }
         BEGIN { own = release_of(own) + 0 }
         FILENAME == ARGV[1] { count++; next }
@@ -202,7 +197,7 @@ find_other_releases() { # release package
         FILENAME == ARGV[3] { release = release_of($1)
             if (release + 0 > own) mark($2, release); else if (release + 0 < own) earlier[$2] = release; else has_own = 1
             next }
-        { sub(/\.i[3-6]86$/, "", $1); release = built_for($2) }
+        { $1 = plain_name($1); release = built_for($2) }
         release + 0 > own && family == tag[$1] { if (vendor[$1] == vendor[package]) mark($3, release); else vendors[$3] = release }
         END {
             if (!has_own) for (repository in earlier) mark(repository, earlier[repository])
@@ -278,23 +273,22 @@ stay_too() {
     [ -s "$work/more" ] && cat "$work/more" >>"$work/along"
 }
 
-# The requested ones among all available upgrades, as name and version. A new kernel has no old version in a plan, but
+# Write the requested upgrades to $work/chosen, as name and version. A new kernel has no old version in a plan, but
 # it is among the available upgrades; other new packages come with those that need them.
-choose() {
+choose() { # plan of all upgrades
     awk -F '\t' -v only="$only_given" -v security="$security_only" '
         FILENAME == ARGV[1] { wanted[$1] = 1; next }
         FILENAME == ARGV[2] { upgrade[$1] = 1; next }
         $3 == "" || ($2 == "" && !($1 in upgrade)) { next }
         only == "true" && !($1 in wanted) { next }
         security == "true" && $5 != "true" { next }
-        { print $1 "\t" $3 }' "$work/only" "$work/available" "$1"
+        { print $1 "\t" $3 }' "$work/only" "$work/available" "$1" >"$work/chosen"
 }
 
 # Print why the named package is not in the plan: excluded by this call, changed by hand, locked by the administrator
 # (patterns in $work/locked), or not installable ($work/skipped, where the manager reports which).
 why_left() {
-    bare=$1
-    case $bare in *.i?86 | *."$native") bare=${bare%.*} ;; esac
+    bare=$(plain_names "$1")
     if is_excluded "$1" && ! grep -q -s -x -F -e "$bare" "$work/from-vendors"; then echo excluded; return; fi
     if grep -q -x -F -e "$1" "$work/modified"; then echo conffile; return; fi
     if ! grep -q -x -F -e "$1" -e "$bare" "$work/skipped"; then

@@ -31,10 +31,8 @@ torn_packages() {
     unfinished_packages
 }
 rpm_label() { # name, version
-    case $1 in
-        *.i?86) echo "${1%.*}-${2#*:}.${1##*.}" ;;
-        *) rpm -q --qf '%{NAME}-%{VERSION}-%{RELEASE}.%{ARCH}\n' "$1-${2#*:}" | grep -e "\\.$native\$" -e '\.noarch$' ;;
-    esac
+    rpm -q --qf '%{NAME} %{VERSION}-%{RELEASE} %{ARCH}\n' "$(plain_names "$1")-${2#*:}" |
+        awk -v wanted="$1" "$awk_full_name"'full_name($1, $3) == wanted { print $1 "-" $2 "." $3 }'
 }
 # After a kill, rpm has both versions, and the files may be those of either. So the wanted version is taken out of the
 # database, and is then installed as usual.

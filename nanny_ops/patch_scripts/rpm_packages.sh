@@ -1,7 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # The names, versions and sources of installed RPM packages. The job also uses this file by itself, to write pins.
 
-native=$(uname -m)
 # Use the full path: busybox has its own rpm, which its shell would prefer.
 rpm_program=$(printf '%s\n' "$PATH" | tr ':' '\n' | while read -r place; do
     if [ -x "$place/rpm" ]; then echo "$place/rpm" && break; fi
@@ -9,21 +8,27 @@ done)
 rpm() {
     "${rpm_program:-/usr/bin/rpm}" "$@"
 }
+# The architecture of the base system, without its level: a guest may have packages of both x86_64 and x86_64_v2.
+# The kernel's architecture may have another name than that of the packages, so it is only the last resort.
+native=$({ rpm -q --qf '%{ARCH}\n' rpm filesystem 2>/dev/null; uname -m; } | sed '/ /d; /^noarch$/d; s/_v[0-9]$//' | sed -n 1p)
+# awk: the name of a package, with its architecture only if that is a foreign one.
+awk_full_name='function full_name(name, arch) { return arch == "" || arch ~ /^(noarch|'$native'(_v[0-9])?)$/ ? name : name "." arch }
+'
 rpm_format='%{NAME}\t%|EPOCH?{%{EPOCH}:}:{}|%{VERSION}-%{RELEASE}\t%{ARCH}\n'
 
 # name, epoch:version-release, architecture -> name.architecture where it is a foreign one, and the version without "0:".
 # Further columns follow an empty third one.
 by_name() {
-    awk -F '\t' -v OFS='\t' -v native="$native" '{
+    awk -F '\t' -v OFS='\t' "$awk_full_name"'{
         sub(/^0:/, "", $2)
-        if ($3 != native && $3 != "noarch" && $3 != "") $1 = $1 "." $3
+        $1 = full_name($1, $3)
         $3 = ""
         sub(/\t+$/, "")
         print }'
 }
-# awk: a name without a foreign architecture.
-awk_plain_name='function plain_name(name) { sub(/\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", name); return name }
-'
+plain_names() { # names; prints them without their architectures
+    printf '%s\n' "$@" | awk "$awk_plain_name"'{ print plain_name($0) }'
+}
 
 # Sources that never go back: an older kernel is only added, Red Hat supports no downgrade of the C library, D-Bus and
 # SELinux, and the others make up the boot, the trust in signatures, and the package manager itself.

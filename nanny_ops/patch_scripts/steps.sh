@@ -5,7 +5,7 @@
 # regular expression for messages about a held lock) before, and "lock_files" after. It writes $work/plan and $work/left,
 # provides installed, list_inventory, package_files, changed_files, perform and after, and ends with carry_out. perform lists
 # packages without an upgrade in $work/unfetched: name, reason, and "failed" if the package was downloaded but could not be
-# installed.
+# installed. A script that plans again for selected packages has their names in $work/chosen.
 
 SYSTEMD_PAGER='cat'
 export SYSTEMD_PAGER
@@ -27,7 +27,7 @@ begin() { # supported distributions; checks the requirements and creates a priva
     said=$work/said
     printf '%s\n' "$exclude" | sed '/^$/d' >"$work/exclude"
     printf '%s\n' "$only" | sed '/^$/d' >"$work/only"
-    for list in left modified locked skipped removals plan missed unfetched without along scripts; do : >"$work/$list"; done
+    for list in left modified locked skipped removals plan missed unfetched chosen without along scripts; do : >"$work/$list"; done
     beside >"$work/beside-before"
     report_coverage
 }
@@ -116,8 +116,8 @@ print_list() { # a list, one readable line each
 # Print the lines of stdin whose first column matches an entry of a file, with or without its architecture; with "not",
 # the other lines.
 matching() { # file, "not" or nothing
-    awk -F '\t' -v not="${2:-}" "$awk_matches"'FILENAME == ARGV[1] { entries[$1] = 1; next }
-        { bare = $1; sub(/\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", bare); found = 0
+    awk -F '\t' -v not="${2:-}" "$awk_matches$awk_plain_name"'FILENAME == ARGV[1] { entries[$1] = 1; next }
+        { bare = plain_name($1); found = 0
           for (entry in entries) if (matches($1, entry) || matches(bare, entry)) found = 1 }
         found == (not == "")' "$1" -
 }
@@ -301,6 +301,8 @@ carry_out() { # arguments for perform
         some=$(awk -F '\t' -v ORS='; ' -v how="$how" '($3 == "failed") == (how == "installed") { print $1 " (" $2 ")" }' "$work/unfetched")
         [ -z "$some" ] || also "not $how: ${some%; }"
     done
+    dropped=$(unplanned)
+    [ -z "$dropped" ] || also "selected, but left out by $program: ${dropped% }"
     [ -z "$incomplete" ] || also "not refreshed, so their updates are unknown: $incomplete"
     may_restart=false
     if [ -z "$stopped" ] && ! $is_offline && { [ "$performed" -eq 0 ] || went_on; }; then may_restart=true; fi
@@ -308,11 +310,11 @@ carry_out() { # arguments for perform
     report_services "$may_restart" reboot_notes
     [ -z "$not_back" ] || also "$not_back"
     after_install
-    report_inventory "$manager" "$(uname -m)"
+    report_inventory "$manager" "${native:-$(uname -m)}"
     print_list "$work/done"
     if [ -n "$stopped" ]; then
         finish "$stopped" "the script was stopped by a signal."
-    elif [ -s "$work/unfetched" ] && [ ! -s "$work/done" ]; then
+    elif { [ -s "$work/unfetched" ] || [ -n "$dropped" ]; } && [ ! -s "$work/done" ]; then
         finish 100 "nothing was upgraded; $partly."
     elif [ "$performed" -ne 0 ] && ! went_on; then
         finish 100 "$program ended with exit code $performed$(describe_cause "$work/performed" "$work/performed.errors")."
@@ -324,6 +326,11 @@ carry_out() { # arguments for perform
     fi
 }
 
+# Print the updates that the full plan has and the task selects, but that the plan for their names lacks.
+unplanned() {
+    $only_given || $security_only || return 0
+    awk -F '\t' -v ORS=' ' 'FILENAME == ARGV[1] { planned[$1] = 1; next } !($1 in planned) { print $1 }' "$work/plan" "$work/chosen"
+}
 # Whether nothing was installed, because the packages could not be fetched for lack of a network.
 download_was_cut_off() {
     [ ! -s "$work/done" ] && [ ! -s "$work/scripts" ] || return 1

@@ -34,7 +34,7 @@ exclude_vendors() {
 
 # Give those packages their reason in $work/left, unless a hold or the task's selection leaves them anyway.
 report_left_vendors() {
-    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { vendor[$1] = 1; next } { name = $1; sub(/\.i[3-6]86$/, "", name) }
-        $4 == "kept_back" && (name in vendor) { $4 = "unprotected" } { print }
+    awk -F '\t' -v OFS='\t' "$awk_plain_name"'FILENAME == ARGV[1] { vendor[$1] = 1; next }
+        $4 == "kept_back" && (plain_name($1) in vendor) { $4 = "unprotected" } { print }
     ' "$work/from-vendors" "$work/left" >"$work/both" && mv "$work/both" "$work/left"
 }

@@ -16,7 +16,7 @@ prepare_limit() {
 }
 
 # awk: a name without its architecture.
-awk_bare='function bare(name) { sub(/(:.*|\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x))$/, "", name); return name }
+awk_bare=$awk_plain_name'function bare(name) { sub(/:.*/, "", name); return plain_name(name) }
 '
 # Print the changes of a plan that are not to a listed version, in the form of $work/withheld.
 unlisted() { # plan, installed packages

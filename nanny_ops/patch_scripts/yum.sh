@@ -16,6 +16,7 @@ manager=yum program=yum
 family='RHEL, CentOS, Oracle Linux, Scientific Linux and CloudLinux 7'
 lock_words='another app is currently holding the yum lock|existing lock .*another copy is running'
 . "${0%/*}/common.sh"
+. "${0%/*}/architectures.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/next_boot.sh"
@@ -90,13 +91,13 @@ query() { # file, arguments; writes name, version, repository
     yum_ --disableexcludes=all --disableplugin=versionlock "$@"
     code=$?
     # Long rows are wrapped; each has three fields. Only foreign architectures are added to a package's name.
-    awk -v OFS='\t' -v native="$native" '/^Obsoleting Packages/ { exit }
+    awk -v OFS='\t' "$awk_full_name"'/^Obsoleting Packages/ { exit }
         !listing { listing = /^(Updated|Available) Packages/; next }
         { for (i = 1; i <= NF; i++) { word[++n] = $i
             if (n == 3) {
                 n = 0; name = word[1]; arch = name; sub(/.*\./, "", arch); sub(/^0:/, "", word[2])
-                if (arch == native || arch == "noarch") sub(/\.[^.]*$/, "", name)
-                print name, word[2], word[3], "" } } }' "$said" >"$into"
+                sub(/\.[^.]*$/, "", name)
+                print full_name(name, arch), word[2], word[3], "" } } }' "$said" >"$into"
     [ "$code" -eq 0 ] || grep -q -i 'No matching Packages to list' "$said.errors" ||
         fail_refresh "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
 }
@@ -178,14 +179,12 @@ set --
 if $full; then
     cp "$work/all" "$work/plan"
 else
-    choose "$work/all" >"$work/chosen"
+    choose "$work/all"
     # Name the versions, so that exactly the listed packages are installed.
     while IFS="$tab" read -r name version; do
         case $version in *:*) epoch=${version%%:*}: ;; *) epoch='' ;; esac
-        case $name in
-            *.i?86) set -- "$@" "$epoch${name%.*}-${version#*:}.${name##*.}" ;;
-            *) set -- "$@" "$epoch$name-${version#*:}" ;;
-        esac
+        bare=$(plain_names "$name")
+        set -- "$@" "$epoch$bare-${version#*:}${name#"$bare"}"
     done <"$work/chosen"
     if [ $# -gt 0 ]; then plan "$work/plan" update "$@"; fi
 fi

@@ -18,6 +18,7 @@ manager=zypper program=zypper
 family='openSUSE Leap, Tumbleweed and Slowroll, and SUSE Linux Enterprise'
 lock_words='system management is locked'
 . "${0%/*}/common.sh"
+. "${0%/*}/architectures.sh"
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/next_boot.sh"
@@ -79,7 +80,7 @@ if $dry_run; then
 fi
 
 lock_out() { # print locks for the names on stdin, in the format of the locks file
-    sed 's/.*/\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: &\n/' | sed 's/\.\('"$native"'\|i[3-6]86\|noarch\)$//'
+    awk "$awk_plain_name"'{ print "\ntype: package\nmatch_type: glob\ncase_sensitive: on\nsolvable_name: " plain_name($0) "\n" }'
 }
 if obeys_pins && [ -e "$locks" ]; then cat "$locks"; else without_pins; fi >"$work/locks" || fail 100 "$locks cannot be read, so its locks are unknown."
 sed -n 's/^solvable_name: *//p' "$work/locks" | tee "$work/held" >"$work/locked"
@@ -117,7 +118,7 @@ informed() {
 
 attribute() { # awk: the value of an attribute of the element in $0
     # shellcheck disable=SC2016 # awk's own
-    printf '%s' 'function attribute(name,    at, rest) {
+    printf '%s' "$awk_plain_name$awk_full_name"'function attribute(name,    at, rest) {
         at = index($0, " " name "=\"")
         if (!at) return ""
         rest = substr($0, at + length(name) + 3)
@@ -125,7 +126,7 @@ attribute() { # awk: the value of an attribute of the element in $0
         gsub(/&lt;/, "<", rest); gsub(/&gt;/, ">", rest); gsub(/&quot;/, "\"", rest); gsub(/&apos;/, "\047", rest); gsub(/&amp;/, "\\&", rest)
         return rest
     }
-    function full(arch) { name = attribute("name"); return arch == native || arch == "noarch" ? name : name "." arch }
+    function full(arch) { return full_name(attribute("name"), arch) }
     '
 }
 elements() { # print an XML file with one element per line
@@ -175,7 +176,7 @@ refresh_all() {
 
 list_offered() { # all packages with a newer version, including uninstallable ones: name, old, new, repository
     zypper_ --no-refresh list-updates --all || fail 100 "zypper cannot list updates$(describe_cause "$said" "$said.errors")."
-    elements "$said" | awk -v OFS='\t' -v native="$native" "$(attribute)"'/^<update .*kind="package"/ {
+    elements "$said" | awk -v OFS='\t' "$(attribute)"'/^<update .*kind="package"/ {
             printf "%s%s\t%s\t%s\t", end, full(attribute("arch")), attribute("edition-old"), attribute("edition"); end = "\n" }
         /^ *<source / && end != "" { printf "%s", attribute("alias") }
         END { printf "%s", end }' >"$work/offered"
@@ -226,8 +227,7 @@ list_updates() { # writes $work/available
     if [ -s "$work/patches" ]; then
         # shellcheck disable=SC2046 # a patch's name holds no blank
         zypper_ --no-refresh info --type patch $(cat "$work/patches") || cannot_list_patches
-        awk '{ for (i = 2; i <= NF; i++) if ($i == "<" || $i == "&lt;") {
-            sub(/\.(noarch|i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$/, "", $(i - 1)); print $(i - 1) } }' "$said" |
+        awk "$awk_plain_name"'{ for (i = 2; i <= NF; i++) if ($i == "<" || $i == "&lt;") print plain_name($(i - 1)) }' "$said" |
             sort -u >"$work/security"
     fi
     marked "$work/offered" >"$work/available"
@@ -237,7 +237,7 @@ list_updates() { # writes $work/available
 
 # The transaction of a dry run: name, old, new, repository, architecture.
 summary() {
-    elements "$said" | awk -v OFS='\t' -v native="$native" "$(attribute)"'
+    elements "$said" | awk -v OFS='\t' "$(attribute)"'
         /^<(to-[a-z-]+)/ { part = $1; sub(/^</, "", part); sub(/>.*/, "", part); next }
         /^<\/to-/ { part = ""; next }
         /^<solvable .*type="package"/ && part ~ /^to-(upgrade|install|downgrade|change-arch|reinstall|upgrade-change-arch|downgrade-change-arch)$/ {
@@ -258,10 +258,9 @@ plan() { # file, command, arguments
 
 # A repository may appear by name or by alias; if it publishes no patches, its packages' status is unknown.
 marked() { # file
-    awk -F '\t' -v OFS='\t' -v classified="$has_security" 'FILENAME == ARGV[1] { secure[$1] = 1; next }
+    awk -F '\t' -v OFS='\t' -v classified="$has_security" "$awk_plain_name"'FILENAME == ARGV[1] { secure[$1] = 1; next }
         FILENAME == ARGV[2] { telling[$1] = 1; next }
-        { bare = $1; sub(/\.i[3-6]86$/, "", bare)
-          $5 = bare in secure ? "true" : (classified == "true" && $4 in telling ? "false" : "null"); $6 = ""; print }
+        { $5 = plain_name($1) in secure ? "true" : (classified == "true" && $4 in telling ? "false" : "null"); $6 = ""; print }
     ' "$work/security" "$work/telling" "$1" | sort -u
 }
 
@@ -278,13 +277,13 @@ add_sizes() {
     indexes=$root/var/cache/zypp/raw
     if $dry_run; then indexes=$work/cache/raw; fi
     for index in "$indexes"/*/repodata/*primary.xml*; do unpacked "$index"; done |
-        awk -v OFS='\t' -v native="$native" "$(attribute)"'FILENAME == ARGV[1] { sub(/\.i[3-6]86$/, "", $1); wanted[$1] = 1; next }
+        awk -v OFS='\t' "$(attribute)"'FILENAME == ARGV[1] { wanted[plain_name($1)] = 1; next }
             /^ *<name>/ { name = $0; gsub(/^ *<name>|<.*/, "", name); if (!(name in wanted)) name = "" }
             name == "" { next }
             /^ *<arch>/ { arch = $0; gsub(/^ *<arch>|<.*/, "", arch) }
             /^ *<version / { version = attribute("ver") "-" attribute("rel"); epoch = attribute("epoch")
                 if (epoch > 0) version = epoch ":" version }
-            /^ *<size / { print (arch == native || arch == "noarch" ? name : name "." arch), version, attribute("package"); name = "" }
+            /^ *<size / { print full_name(name, arch), version, attribute("package"); name = "" }
         ' "$work/plan" - >"$work/sizes"
     awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { size[$1 FS $2] = $3; next } { $6 = size[$1 FS $3]; print }' \
         "$work/sizes" "$work/plan" >"$work/both" && mv "$work/both" "$work/plan"
@@ -328,13 +327,8 @@ if $full; then
     marked "$work/all" >"$work/plan"
 else
     marked "$work/all" >"$work/marked"
-    choose "$work/marked" >"$work/chosen"
-    while IFS="$tab" read -r name version; do
-        case $name in
-            *.i?86) set -- "$@" "${name%.*}.${name##*.}=$version" ;;
-            *) set -- "$@" "$name=$version" ;;
-        esac
-    done <"$work/chosen"
+    choose "$work/marked"
+    while IFS="$tab" read -r name version; do set -- "$@" "$name=$version"; done <"$work/chosen"
     if [ $# -gt 0 ]; then
         plan "$work/chosen-plan" install --no-recommends "$@"
         marked "$work/chosen-plan" >"$work/plan"

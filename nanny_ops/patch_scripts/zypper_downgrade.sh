@@ -3,8 +3,8 @@
 
 offered_versions() { # names
     # shellcheck disable=SC2046 # names hold no blanks
-    zypper_ --no-refresh search --details --match-exact --type package $(printf '%s\n' "$@" | awk "$awk_plain_name"'{ print plain_name($1) }') || return
-    elements "$said" | awk -v OFS='\t' -v native="$native" "$(attribute)"'/^<solvable / && attribute("repository") !~ /^(\(System Packages\)|@System)$/ {
+    zypper_ --no-refresh search --details --match-exact --type package $(plain_names "$@") || return
+    elements "$said" | awk -v OFS='\t' "$(attribute)"'/^<solvable / && attribute("repository") !~ /^(\(System Packages\)|@System)$/ {
         print full(attribute("arch")), attribute("edition") }'
 }
 download_as_listed() { # folder; stdin has names and versions

@@ -12,6 +12,7 @@ from typing import Annotated, Literal
 from annotated_types import MaxLen
 
 from nanny_ops.protocol.image_name import is_image, short
+from nanny_ops.protocol.package_name import ARCHITECTURE
 from nanny_ops.protocol.text import clock
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import is_application
@@ -134,7 +135,7 @@ class RecentUpdate:
         """Return whether a name is that of its source or of one of its packages, with or without architecture."""
         if is_image(self.source):
             return name == self.source
-        return name == self.source or any(name in (one.name, one.name.partition(":")[0]) for one in self.packages)
+        return name == self.source or any(name in (one.name, ARCHITECTURE.sub("", one.name)) for one in self.packages)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,10 +1,14 @@
 """Images and applications have names among packages, so that one kind of hold, exclusion and suspect serves all."""
 
+import re
 from collections.abc import Iterable
 
 from nanny_ops.protocol import image_name, updater
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.updater import is_application
+
+#: The architecture that apt appends after a colon, and rpm after a dot; ``patch_scripts/architectures.sh`` has a copy.
+ARCHITECTURE = re.compile(r":[^:]*$|\.(noarch|i[3-6]86|x86_64(_v[0-9])?|aarch64|armv7hl|ppc64le|s390x)$")
 
 
 def is_for_package_manager(name: str) -> bool:

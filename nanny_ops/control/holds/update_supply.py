@@ -7,11 +7,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.holds import chosen_holds, skips
-from nanny_ops.control.update_status.package_pattern import ARCHITECTURE, first_match
+from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.control.update_status.store import package_store
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.patch_facts import why_skipped
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
+from nanny_ops.protocol.package_name import ARCHITECTURE
 
 
 def holds_mark(tx: Tx, team_id: str, now: datetime) -> object:

@@ -1,5 +1,6 @@
 """Which packages a task has changed, and which something else has changed between two readings."""
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum, auto
 
@@ -15,6 +16,8 @@ Versions = Mapping[str, frozenset[str]]
 _SCHEMES: dict[str, Scheme] = {"apt": "deb", "dnf": "rpm", "yum": "rpm", "zypper": "rpm", "apk": "apk"}
 #: What the patch scripts put between a name and a foreign architecture.
 _SEPARATORS: dict[Scheme | None, str] = {"deb": ":", "rpm": "."}
+#: The level of x86-64 in an architecture such as ``x86_64_v2``, which does not make a package a foreign one.
+_LEVEL = re.compile(r"_v[0-9]$")
 _OPPOSITES = {"upgrade": "downgrade", "downgrade": "upgrade"}
 
 
@@ -112,7 +115,7 @@ def versions_of(found: PackageSet) -> Versions:
     """Return the versions in a reading, under the names that lists of changes use."""
     separator, versions = _SEPARATORS.get(_SCHEMES.get(found.manager)), dict[str, frozenset[str]]()
     for one in found.packages:
-        is_foreign = separator and one.architecture not in (found.architecture, "all", "noarch", "")
+        is_foreign = separator and _LEVEL.sub("", one.architecture) not in (found.architecture, "all", "noarch", "")
         name = f"{one.name}{separator}{one.architecture}" if is_foreign else one.name
         versions[name] = versions.get(name, frozenset()) | {one.version}
     return versions

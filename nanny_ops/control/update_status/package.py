@@ -10,13 +10,14 @@ from nanny_ops.control.agents.agent_service import health
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.spec import PatchSpec
-from nanny_ops.control.update_status.package_pattern import ARCHITECTURE, first_match
+from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.control.update_status.store import package_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.logic import patch_facts
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome, Status
+from nanny_ops.protocol.package_name import ARCHITECTURE
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional

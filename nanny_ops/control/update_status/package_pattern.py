@@ -8,11 +8,9 @@ from fnmatch import fnmatchcase, translate
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.image_name import is_image
-from nanny_ops.protocol.package_name import is_for_package_manager
+from nanny_ops.protocol.package_name import ARCHITECTURE, is_for_package_manager
 from nanny_ops.protocol.updater import is_application
 
-#: The architecture that apt appends after a colon, and rpm after a dot.
-ARCHITECTURE = re.compile(r":[^:]*$|\.(i[3-6]86|x86_64|aarch64|armv7hl|ppc64le|s390x)$")
 IMAGE = re.compile(r"image:[A-Za-z0-9*?][A-Za-z0-9*?._:/-]*")
 APPLICATION = re.compile(r"app:[A-Za-z0-9*?][A-Za-z0-9*?._-]{0,63}")
 

@@ -51,6 +51,22 @@ def test_exclusion_upgrades_the_other_packages_without_editing_world(alpine):
     assert (alpine.root / "etc/apk/world").read_text() == "curl\nnginx=1.26.1-r0\npy3-pip@edge\n"
 
 
+@pytest.mark.parametrize(("release", "left"), [("3.20.3", "unprotected"), ("3.22.0_alpha20250108", None)])
+def test_distribution_only_leaves_the_updates_of_other_repositories(alpine, release, left):
+    (alpine.root / "etc/os-release").write_text(f"ID=alpine\nVERSION_ID={release}\n")
+    said = told(alpine.patch(["busybox", "ash"], "apk", "--dry-run", "--distribution-only"))
+    planned = {one["name"] for one in said["packages"]}
+    assert (said["code"], "curl" in planned, "py3-pip" in planned) == (0, True, left is None)
+    assert {one["name"]: one["why"] for one in said["notes"] if one["kind"] == "left"}.get("py3-pip") == left
+
+
+def test_distribution_only_installs_nothing_if_the_origins_are_unknown(alpine):
+    answers = alpine.case / "answers"
+    answers.write_text("1 - apk version --indexes\n" + answers.read_text())
+    assert told(alpine.patch(["busybox", "ash"], "apk", "--distribution-only"))["code"] == 100
+    assert not [call for call in alpine.calls if " upgrade" in call and "--simulate" not in call]
+
+
 def test_apk_reports_a_requested_package_that_is_not_upgradable(alpine):
     said = told(alpine.patch(["busybox", "ash"], "apk", "--only=curl"))
     assert (said["code"], said["packages"]) == (4, [])  # this apk claims success and changes nothing

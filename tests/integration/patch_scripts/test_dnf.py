@@ -40,6 +40,26 @@ def test_security_updates_are_named_with_their_versions(fedora):
     assert words[-2:] == ["curl-0:8.11.1-5.fc42", "libcurl-0:8.11.1-5.fc42"]
 
 
+@pytest.mark.parametrize("option", ["--security-only", "--only=curl"])
+def test_a_patch_fails_if_dnf_plans_none_of_the_selected_updates(fedora, option):
+    answer_first(fedora, "0 - dnf --assumeno upgrade curl-0:8.11.1-5.fc42")
+    done = fedora.patch(["dash"], "dnf", option)
+    assert (told(done)["code"], told(done)["packages"]) == (100, [])
+    assert b"selected, but left out by dnf: curl" in done.stderr
+
+
+def test_the_native_architecture_is_that_of_the_base_system_and_not_the_kernels(fedora):
+    (fedora.bin / "uname").write_text("#!/bin/sh\necho armv7l\n")
+    (fedora.bin / "rpm").rename(fedora.bin / "recorded")
+    (fedora.case / "answers").write_text((fedora.case / "answers").read_text().replace(" rpm ", " recorded "))
+    (fedora.bin / "rpm").write_text(
+        '#!/bin/sh\ncase $* in *"rpm filesystem") echo x86_64 ;; *) exec recorded "$@" ;; esac\n'
+    )
+    (fedora.bin / "rpm").chmod(0o755)
+    done = fedora.patch(["dash"], "dnf", "--dry-run", "--security-only")
+    assert {one["name"] for one in told(done)["packages"]} == {"curl", "libcurl"}
+
+
 def test_updates_are_non_security_when_only_other_advisories_exist(fedora):
     answers = fedora.case / "answers"
     answers.write_text(answers.read_text().replace("0 advisories-security", "0 -"))

@@ -22,8 +22,12 @@ SETTINGS = {
 
 def run(root: Path, manager: str, text: str) -> list[str]:
     parts = ("recorded_pins", *(["rpm_packages"] if manager in SETTINGS else []), f"{manager}_pins")
+    setup = "root=$work; pin_warning() { :; }\n"
     return call(
-        awk_folder("mawk"), (), "root=$work\n" + "".join(f'. "{FOLDER}/{one}.sh"\n' for one in parts) + text, root
+        awk_folder("mawk"),
+        (),
+        setup + "".join(f'. "{FOLDER}/{one}.sh"\n' for one in parts) + text,
+        root,
     )
 
 

@@ -18,7 +18,8 @@ SAVED_PACKAGES = "/var/cache/nanny-saved-packages"
 #: Prints name, state and version. As in the script, a name has its architecture only if that is a foreign one.
 _VERSIONS = r"""
 case $manager in
-dnf | zypper) rows=$(installed_versions) && [ -n "$rows" ] || exit ;;
+dnf | zypper) RPM_FUNCTIONS
+    rows=$(installed_versions) && [ -n "$rows" ] || exit ;;
 apk) rows=$(awk '/^P:/ { name = substr($0, 3) } /^V:/ { version = substr($0, 3); print name, version }
     /^f:.*[fx]/ { print name, version }' /lib/apk/db/installed) || exit ;;
 *)
@@ -57,7 +58,7 @@ def read(context: JobContext, entries: Iterable[Entry]) -> Installed:
     found = Installed({package.name: "" for entry in entries for package in entry.update.packages}, set())
     if not found.versions:
         return found
-    script = f"{functions('manager', 'rpm_packages')}{_VERSIONS}"
+    script = functions("manager") + _VERSIONS.replace("RPM_FUNCTIONS", functions("architectures", "rpm_packages"))
     query = Query(argv=["sh", "-c", script, "versions", *found.versions], seconds=60, max_output=200_000)
     (answer,) = target_query.run_queries(context.target, [query])
     if answer.code != 0 or not answer.complete:

@@ -20,8 +20,8 @@ _WARNING = "warning: "
 #: The parts of each package manager. One request to a VM has no room for all of them, so that of apt is tried first.
 _PARTS = {
     "apt": ("apt_packages", "apt_pins"),
-    "dnf": ("recorded_pins", "rpm_packages", "dnf_pins"),
-    "zypper": ("recorded_pins", "rpm_packages", "zypper_pins"),
+    "dnf": ("recorded_pins", "architectures", "rpm_packages", "dnf_pins"),
+    "zypper": ("recorded_pins", "architectures", "rpm_packages", "zypper_pins"),
     "apk": ("recorded_pins", "apk_pins"),
 }
 _OTHER_MANAGER = 77

@@ -12,7 +12,7 @@ from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.machine.procedure.version_order import is_newer
 from nanny_ops.protocol.image_name import as_package, is_image
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.package_name import is_for_package_manager
+from nanny_ops.protocol.package_name import ARCHITECTURE, is_for_package_manager
 from nanny_ops.protocol.regression import APT, MAX_ENTRIES, UNATTENDED, LaterChange, SuspectedUpdate
 
 UNREAD = "Its installed packages could not be read, so a later change may be missed."
@@ -97,7 +97,7 @@ def _runs(lines: list[str]) -> list[Run]:
 
 def bare(package: str) -> str:
     """Return the name of a package without its architecture."""
-    return package.partition(":")[0] if is_for_package_manager(package) else package
+    return ARCHITECTURE.sub("", package) if is_for_package_manager(package) else package
 
 
 def noted(period: Period, found: Changes, own: Collection[str] = ()) -> Period:

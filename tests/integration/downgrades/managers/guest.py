@@ -178,6 +178,17 @@ class Guest:
             self.sh(_BUILD, f"/{_FOLDER}/x86_64")
         self._index(description)
 
+    def advise(self, *fixes: Package) -> None:
+        """Publish a security advisory for each package, until the next change of the repository."""
+        self.write("root/updateinfo.xml", f"<updates>{''.join(map(packages.advisory, fixes))}</updates>")
+        self.sh(f"modifyrepo_c --compress-type=gz /root/updateinfo.xml /{_FOLDER}/repodata")
+
+    def use_folder(self) -> None:
+        """Let the package manager read the repository from its folder, as from a mounted mirror."""
+        for name in ("etc/yum.repos.d/lab.repo", "etc/zypp/repos.d/lab.repo"):
+            self.write(name, _REPOSITORY.replace(_URL, f"file:///{_FOLDER}"))
+        self.write("etc/apk/repositories", f"/{_FOLDER}\n")
+
     def withdraw(self, *names: str) -> None:
         """Remove packages from the repository."""
         self._drop(*names)

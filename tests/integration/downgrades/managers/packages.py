@@ -65,6 +65,15 @@ def spec(package: Package) -> str:
     return "\n".join([*lines, f"%files {own}", *listed, ""])
 
 
+def advisory(package: Package) -> str:
+    """Return the element of ``updateinfo.xml`` that marks a package as a security update."""
+    name, arch, release = package.name, package.arch, rpm_version(package.revision).partition("-")[2]
+    return f"""<update from="lab" status="stable" type="security" version="1">
+        <id>LAB-{name}-{package.revision}</id><title>made up</title><issued date="1700000000"/><pkglist><collection>
+        <package name="{name}" epoch="1" version="{package.upstream}" release="{release}" arch="{arch}">
+        <filename>{name}-{package.upstream}-{release}.{arch}.rpm</filename></package></collection></pkglist></update>"""
+
+
 def apk(package: Package, key: Path) -> bytes:
     """Return a signed package of apk."""
     files = {path[1:]: f"{content}\n".encode() for path, content in package.files.items()}

@@ -76,6 +76,7 @@ def test_the_rows_lead_from_one_reading_to_the_next_and_their_reversal_leads_bac
     [
         ("apt", ["c 1 amd64", "c 1 i386"], [("c", "1", "2"), ("c:i386", "1", "2")], ["c 2 amd64", "c 2 i386"]),
         ("dnf", ["c 1 amd64", "c 1 i686"], [("c.i686", "1", "2")], ["c 1 amd64", "c 2 i686"]),
+        ("dnf", ["c 1 amd64_v2"], [("c", "1", "2")], ["c 2 amd64_v2"]),
         ("dnf", ["kernel 1 amd64"], [("kernel", "1", "2")], ["kernel 1 amd64", "kernel 2 amd64"]),
         ("apt", ["a 1 all"], [("a", "", ""), ("my application", "1", "2")], ["a 2 all"]),
     ],

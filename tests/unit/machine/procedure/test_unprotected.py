@@ -30,6 +30,7 @@ def job(tmp_path: Path, protect: str, kind: str | None, **fields: object) -> Job
         ("prefer-snapshot", "none", {}, True),
         ("prefer-snapshot", None, {}, True),
         ("prefer-snapshot", "none", {"script": assembled("dnf.sh")}, True),
+        ("prefer-snapshot", "none", {"script": assembled("apk.sh")}, True),
         ("prefer-snapshot", "snapshot", {}, False),
         ("prefer-snapshot", "backup", {}, False),
         ("none", None, {}, False),
@@ -37,7 +38,7 @@ def job(tmp_path: Path, protect: str, kind: str | None, **fields: object) -> Job
         ("prefer-snapshot", None, {"dry_run": True}, False),
         ("prefer-snapshot", "none", {"script": b"#!/bin/sh\n"}, False),
     ],
-    ids=["none", "unknown", "dnf", "snapshot", "backup", "opted out", "node", "dry run", "custom script"],
+    ids=["none", "unknown", "dnf", "apk", "snapshot", "backup", "opted out", "node", "dry run", "custom script"],
 )
 def test_only_a_guest_that_lacks_its_protection_is_limited(
     tmp_path: Path, protect: str, kind: str | None, fields: dict, is_limited: bool
