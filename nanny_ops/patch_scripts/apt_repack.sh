@@ -95,7 +95,8 @@ fill_tree() {
             /bin/tar -x -p -f folders.tar -C tree || return
     fi
     # No link leads to another file system, or to an immutable file.
-    with_paths files /bin/cp --parents -P --link -t tree 2>/dev/null ||
+    # Only GNU's cp may link: that of uutils changes the mode of the installed file, even with --preserve=mode.
+    { /bin/cp --version | grep -q 'GNU coreutils' && with_paths files /bin/cp --parents -P --link -t tree; } 2>/dev/null ||
         with_paths files /bin/cp --parents -d -p --remove-destination -t tree || return
     [ ! -s diverted ] || while IFS="$tab" read -r path place; do
         mkdir -p "tree${path%/*}" && /bin/cp -d -p -T "$place" "tree$path" || return

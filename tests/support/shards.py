@@ -169,6 +169,7 @@ SHARDS = (
         "downgrades",
         files=(
             *_tests("integration/downgrades", "debian_updates", "downgrade_jobs", "repack", "replacement"),
+            *_tests("integration/downgrades", "rust_coreutils"),
             *_tests("e2e", "downgrade", "package_history"),
             *_tests("machines", "node_downgrade"),
         ),
