@@ -21,9 +21,18 @@ removal="sed -i --follow-symlinks -E '/./{H;\$!d};x;/\\ncomment: nanny-ops(\\n|\
 without_pins() {
     [ ! -e "$locks" ] || awk -v RS= '!/(^|\n)comment: nanny-ops(\n|$)/ { print "\n" $0 }' "$locks"
 }
+# "zypper patch" installs nothing while one patch needs a locked version. So a second lock matches the patches that
+# contain the pinned version, or any version of a held package, also those that appear later.
 apply_pins() {
-    ours=$(awk "$awk_plain_name"'!seen[plain_name($1), $2]++ { print "\ntype: package" ($2 ~ /^=/ ? "" : "\nversion: == " $2)
-        print "match_type: exact\ncase_sensitive: on\nsolvable_name: " plain_name($1) "\ncomment: nanny-ops" }')
+    ours=$(awk "$awk_plain_name"'function lock(type, how, what) {
+            print "\ntype: " type "\nmatch_type: " how "\ncase_sensitive: on\n" what "\ncomment: nanny-ops" }
+        { name = plain_name($1) } seen[name, $2]++ { next }
+        $2 ~ /^=/ { lock("package", "exact", "solvable_name: " name); lock("patch", "exact", "update_collection_name: " name); next }
+        { lock("package\nversion: == " $2, "exact", "solvable_name: " name)
+          sub(/^[0-9]+:/, "", $2); file = name "-" $2 "."; gsub(/[.+]/, "[&]", file); gsub(/\^/, ".", file)
+          lock("patch", "regex", "update_collection_filename: ^" file "[^.]+[.]rpm$") }')
+    case $ours in *'version: =='*) pin_warning "While a faulty version is pinned, the system's own 'zypper dup' may stop without \
+installing anything. So may 'zypper patch', if another update needs that version. Patches by nanny-ops and 'zypper update' still work." ;; esac
     content=$(without_pins && printf '%s\n' "$ours") || return
     [ -n "$ours" ] || grep -q -s -x 'comment: nanny-ops' "$locks" || return 0
     # Without the empty line, a lock that is appended to the file would become a part of ours.
@@ -31,7 +40,7 @@ apply_pins() {
 "
 }
 obeyed_pins() {
-    [ ! -r "$locks" ] || awk -v RS= '/(^|\n)comment: nanny-ops(\n|$)/ { version = "="
+    [ ! -r "$locks" ] || awk -v RS= '/(^|\n)comment: nanny-ops(\n|$)/ && /solvable_name:/ { version = "="
         for (i = 1; i < NF; i++) if ($i == "solvable_name:") name = $(i + 1); else if ($i == "version:") version = $(i + ($(i + 1) ~ /^=/ ? 2 : 1))
         print name, version }' "$locks" >"$work/pin-applied"
     touch "$work/pin-applied"
@@ -41,7 +50,7 @@ obeyed_pins() {
 newer_versions() { # names
     # shellcheck disable=SC2046 # names hold no blanks
     timeout 50 zypper --non-interactive --no-refresh search --details --match-exact --type package \
-        $(printf '%s\n' "$@" | awk "$awk_plain_name"'{ print plain_name($1) }') 2>/dev/null </dev/null | read_search | tr '\t' ' '
+        $(plain_names "$@") 2>/dev/null </dev/null | read_search | tr '\t' ' '
 }
 refresh_indexes() {
     timeout 45 zypper --non-interactive refresh

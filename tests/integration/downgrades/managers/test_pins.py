@@ -8,7 +8,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.pins import pin_file
 from nanny_ops.machine.procedure.pins.pin_file import Content
 from nanny_ops.protocol.pins import PIN_RECORD
-from tests.integration.downgrades.managers.guest import DNF, RPM, Guest, each
+from tests.integration.downgrades.managers.guest import DNF, RPM, ZYPPER, Guest, each
 from tests.integration.downgrades.managers.packages import Package
 
 pytestmark = pytest.mark.lxc
@@ -75,6 +75,31 @@ def test_the_versions_before_the_faulty_one_are_pinned_with_it(guest: Guest) -> 
     assert len(pin_file.write(guest, Content(add=[f"shop={guest.version(10)}"])).pins) == 2
     guest.sh(guest.manager.upgrade)
     assert guest.revisions() == {"shop": "1"}
+
+
+@each(ZYPPER)
+def test_zypper_patch_skips_only_the_patches_of_pins_and_holds_and_dup_gets_a_warning(guest: Guest) -> None:
+    guest.install(*(Package(name, 1) for name in ("shop++", "held", "other")))
+    settings, warnings, own_patch = guest.sh(SETTINGS), list[str](), "zypper -n refresh --force && zypper -n patch"
+    pin_file.write(guest, Content(holds=["held"]), warnings.append)
+    assert warnings == []
+    guest.offer(*(fixes := [Package(name, 2) for name in ("shop++", "held", "other")]))
+    guest.advise(*fixes)
+    pin = f"shop++={guest.version(2)}"
+    assert pin_file.write(guest, Content(add=[pin]), warnings.append) == ([pin], {"held": True})
+    guest.sh("zypper -n addlock own && zypper -n removelock own")  # zypper rewrites the file
+    guest.sh(own_patch)
+    assert guest.revisions() == {"held": "1", "other": "2", "shop++": "1"}
+    assert guest.command(["zypper", "-n", "dup"]).exit_code == 4
+    assert ["'zypper dup'" in warning for warning in warnings] == [True]
+    assert set(guest.patch("--dry-run", "--security-only").changes) == {"shop++", "held"}
+
+    guest.offer(corrected := Package("shop++", "2.1"))
+    guest.advise(*fixes, corrected)
+    guest.sh(own_patch)
+    assert guest.revisions() == {"held": "1", "other": "2", "shop++": "2.1"}
+    guest.sh(f"sh {PIN_RECORD}")
+    assert guest.sh(SETTINGS) == settings
 
 
 @each(*DNF)
