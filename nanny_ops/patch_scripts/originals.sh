@@ -130,6 +130,9 @@ stock_up() {
         FILENAME == ARGV[3] { if ($2 != "") has_file[$1, $2] = 1; next } FILENAME == ARGV[4] { version[$1] = $2; next }
         $5 == "" && !(($1, version[$1]) in has_file) { print !($1 in is_used), $4, $2, $1, version[$1] }
     ' "$work/in-use" "$work/stocked" "$work/plan" "$work/present" "$work/sources" | sort -k 1,1n -k 2,2n | cut -f 3- >"$work/lacking"
+    stock_lacking
+}
+stock_lacking() {
     choose_downloads "$(within_storage "$guest_budget")"
     fetch_wanted
     stock_fetched
@@ -150,13 +153,24 @@ before_install() {
     spend "$incoming"
     has_archive || stock_up
     spend $((-incoming))
+    has_time_to_save # stock_installed gets the remaining seconds
     ! $keeps_downloads || begin_keeping
+}
+# The package managers download nothing from a repository in a local folder, so ask them for the files that are missing.
+stock_installed() {
+    saving_ends=$(($(date +%s) + saving_seconds))
+    package_sources >"$work/sources"
+    list_saved | awk -F '\t' -v OFS='\t' 'FILENAME == "-" { has_file[$1, $2] = 1; next }
+        FILENAME == ARGV[2] { if ($3 != "" && !(($1, $3) in has_file)) version[$1] = $3; next }
+        $5 == "" && ($1 in version) { print $2, $1, version[$1] }' - "$work/done" "$work/sources" >"$work/lacking"
+    stock_lacking
 }
 after_install() {
     if $keeps_downloads; then
         take_downloads
         original_files >"$work/fetched"
         stock_fetched
+        [ -n "$stopped" ] || stock_installed
     fi
     rm -rf "$fetched_folder"
     [ -z "$downgrades" ] || (report_pending)

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from tests.integration.downgrades.managers.guest import RPM, SAVED, Guest, each
+from tests.integration.downgrades.managers.guest import RPM, SAVED, Guest, back, each
 from tests.integration.downgrades.managers.packages import Package
 from tests.support.machines.tree import tree_hash
 
@@ -45,12 +45,38 @@ def test_a_file_is_kept_while_it_is_offered_and_the_plan_names_the_others(guest:
 
 
 @each()
+def test_the_second_update_from_a_local_folder_can_be_downgraded(guest: Guest) -> None:
+    guest.use_folder()
+    guest.install(Package("shop", 1), Package("late", 1))
+    guest.offer(Package("shop", 2))
+    assert whys(guest.patch("--save-packages")) == {"shop": "unavailable"}
+    guest.offer(Package("shop", 3), Package("late", 2))
+    done = guest.patch("--save-packages")
+    assert (done.code, whys(done)) == (0, {"shop": "", "late": ""}), done.stdout
+    assert guest.patch(*back(done, "shop")).code == 0
+    assert guest.revisions() == {"shop": "2", "late": "2"}
+    assert len(list(guest.root.glob("usr/share/repository/**/shop-*"))) == 1  # the repository keeps its file
+
+
+@each()
 def test_only_an_update_of_the_distribution_within_its_series_is_its_own(guest: Guest) -> None:
     guest.install(Package("fix", 1, "3.2.1"), Package("series", 1, "3.2.1"), Package("wiki", 1, vendor="Wiki"))
     guest.offer(Package("fix", 1, "3.2.2"), Package("series", 1, "3.3.0"), Package("wiki", 1, "1.1", vendor="Wiki"))
     saved = guest.patch("--dry-run", "--save-packages").notes.saved
     found = {name for name, one in saved.items() if one.package.is_vendor_release}
     assert found == ({"series", "wiki"} if guest.manager.is_rpm else {"series"})  # apk has repositories, no vendors
+
+
+@each()
+def test_a_guest_without_protection_gets_no_release_of_a_vendor(guest: Guest) -> None:
+    guest.install(Package("wiki", 1, vendor="Wiki"))
+    guest.offer(Package("wiki", 2, vendor="Wiki"), description="wiki")
+    done = guest.patch("--distribution-only")
+    assert (done.code, done.changes, done.left) == (0, {}, {"wiki": "unprotected"}), done.stdout
+    guest.install(Package("shop", 1))
+    guest.withdraw("wiki")
+    guest.offer(Package("shop", 2))
+    assert list(guest.patch("--distribution-only").changes) == ["shop"]
 
 
 @each(*RPM)
