@@ -103,7 +103,9 @@ class SnapshotRow:
     made_at: str | None
     state_at: str
     removed_by: str | None
-    #: When it is removed automatically; null if it is not.
+    #: When it is removed automatically, unless it ``outlives_expiry``; null if no date is set.
     expires_at: str | None
+    #: Whether it stays beyond that time, because it is still needed or automatic removals are off.
+    outlives_expiry: bool = False
     #: Of a kept state that its task has reported: how its files are recovered.
     recovery: KeptState | None = None

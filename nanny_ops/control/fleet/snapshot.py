@@ -117,7 +117,7 @@ def show(tx: Tx, person: Person, key: str, now: datetime) -> SnapshotRow:
 
 
 def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[SnapshotRow]:
-    """Return rows with their stored expiries; what people see comes from ``snapshots.need.to_responses``."""
+    """Return rows without their needs, which ``snapshots.need.to_responses`` adds."""
     guests, readings = snapshot_store.guests_of(tx, rows), LastReadings.of(tx, {row.scope for row in rows}, now)
     clusters = proxmox_store.cluster_names(tx, {guest.cluster_pk for guest in guests.values() if guest.cluster_pk})
     busy = snapshot_store.in_use(tx, rows, now)
@@ -212,7 +212,7 @@ def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: ListedSna
         seen_at=read.at,
     )
     if kept_state.is_kept_state(listed.name):
-        row = replace(row, kind=KEPT_STATE, expires_at=(row.made_at or now) + kept_state.LIFETIME if creator else None)
+        row = replace(row, kind=KEPT_STATE)  # it may have discarded data, so it gets no expiry
     snapshot_store.put(tx, row, known=False)
 
 

@@ -91,18 +91,19 @@ def removal_command(tx: Tx, row: Snapshot) -> str:
 
 
 def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[SnapshotRow]:
-    """Return rows as the API shows them, with their needs and the expiries that follow from those."""
+    """Return rows as the API shows them, with their needs and what follows from those for their expiries."""
     needs, is_off = why_needed(tx, rows, now), prune_store.is_pruning_switched_off(tx)
     found = []
     for row, shown in zip(rows, snapshot.to_responses(tx, rows, now), strict=True):
-        end, reason, exists = row.expires_at, "", row.state in MANAGED_STATES
-        if need := needs.get(row.id):
-            end, reason = end and need.until and max(end, need.until), need.reason
-        elif exists and end and end <= now and pause_store.of_team(tx, row.team_id, now):
+        need, end, exists = needs.get(row.id), row.expires_at, row.state in MANAGED_STATES
+        reason = need.reason if need else ""
+        if need and need.until and end:
+            end = max(end, need.until)
+        if not need and exists and end and end <= now and pause_store.of_team(tx, row.team_id, now):
             reason = PAUSED
-        if (exists and is_off) or (not exists and row.kind == KEPT_STATE):
-            end = None
-        found.append(replace(shown, expires_at=stamp_optional(end), why=f"{reason} {shown.why}".strip()))
+        outlives = (exists and is_off) or (need is not None and need.until is None)
+        why = f"{reason} {shown.why}".strip()
+        found.append(replace(shown, expires_at=stamp_optional(end), outlives_expiry=outlives, why=why))
     return found
 
 

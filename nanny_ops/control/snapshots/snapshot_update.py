@@ -70,7 +70,7 @@ def remember_kept_states(tx: Tx, order: StoredOrder, states: Sequence[KeptState]
             made_at=made_at,
             seen_at=known.seen_at if known else None,
             # A node whose clock is behind must not shorten the time.
-            expires_at=max(made_at, order.started_at or made_at) + LIFETIME,
+            expires_at=None if state.has_discarded_data else max(made_at, order.started_at or made_at) + LIFETIME,
         )
         snapshot_store.put(tx, row, known=known is not None)
 

@@ -209,7 +209,7 @@ def _row(row: SnapshotRow) -> dict[str, Any]:
 
 def _shows_expiry(row: SnapshotRow) -> bool:
     """Return whether an expiry is shown; that of a removed snapshot is only for scripts, as a released value."""
-    return bool(row.expires_at) and not (is_window() and row.state in {"removed", "gone"})
+    return bool(row.expires_at) and not row.outlives_expiry and not (is_window() and row.state in {"removed", "gone"})
 
 
 def _print_recovery(state: KeptState) -> None:

@@ -80,9 +80,3 @@ def test_it_is_removed_after_its_time(site: Site, name: str) -> None:
     result = PruneResult(outcome="ok", removals=[Removal(name=one, outcome="removed") for one in names])
     site.write(lambda tx: prune.KIND.on_result(tx, order, result, site.now))
     assert site.one(kind="kept_state").state == "removed"
-
-
-def test_one_that_no_report_names_expires_too(site: Site) -> None:
-    patch = site.patch(100, told=site.report(name="nanny-1"))
-    site.lists(100, "nanny-1", SNAPSHOT, maker=patch)
-    assert site.one(kind="kept_state").expires_at == stamp(site.now.replace(microsecond=0) + LIFETIME)

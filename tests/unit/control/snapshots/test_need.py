@@ -8,11 +8,12 @@ from typing import Any
 import pytest
 from sqlalchemy import select, update
 
+from nanny_ops.cli.operator.fleet import snapshot as snapshot_command
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.core import events
-from nanny_ops.control.db.tables.proxmox import storages
+from nanny_ops.control.db.tables.proxmox import snapshots, storages
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.failures.known_regression import KnownRegression
 from nanny_ops.control.failures.target_damage import Damage
@@ -90,6 +91,10 @@ class Guest(Site):
         rows = self.write(lambda tx: snapshot_store.page(tx, [TEAM], snapshot_store.Filter(kind=kind), 1, 0))[0]
         return self.write(lambda tx: need.to_responses(tx, rows, self.now))[0]
 
+    def expiry(self, kind: str = "kept_state") -> str | None:
+        """Return the expiry that the command prints."""
+        return snapshot_command._row(self.shown(kind))["expires_at"]
+
     def starts(self, order_id: str) -> bool:
         agent, ack = HostAgent("a1", TEAM, "pve1"), Ack(state="running", claim="c")
         return self.write(lambda tx: leases.acknowledge(tx, agent, order_id, ack, self.now)).answer.proceed
@@ -113,10 +118,10 @@ def test_discarded_data_goes_three_days_after_the_reminder_of_its_ninetieth_day(
 ) -> None:
     guest.keeps(name, **more)
     assert guest.swept(days=89) == ([] if name == STREAM else ["nanny-1"])
-    assert (guest.reminders(), guest.shown().expires_at) == ([], None)
+    assert (guest.reminders(), guest.expiry()) == ([], None)
     assert "snapshot prune --guest web1 --keep 0" in guest.shown().why
     assert on_node(name) not in guest.swept(days=1) + guest.swept(minutes=1)
-    assert guest.shown().expires_at == stamp(guest.now + timedelta(days=3))
+    assert guest.expiry() == stamp(guest.now + timedelta(days=3))
     assert on_node(name) not in guest.swept(days=3, seconds=-1)
     assert on_node(name) in guest.swept(seconds=1)
     (reminder,) = guest.reminders()
@@ -166,13 +171,20 @@ def test_the_notice_begins_only_when_the_mail_has_left(guest: Guest) -> None:
     assert guest.write(lambda tx: rule.wants(tx, mail, reminder))
     guest.write(lambda tx: notification_store.change(tx, mail, last_seq=10**6))
     guest.write(lambda tx: notification_store.enqueue(tx, "mail", [{"title": "reminder"}], guest.now))
-    assert (SNAPSHOT in guest.swept(minutes=1), guest.shown().expires_at) == (False, None)
+    assert (SNAPSHOT in guest.swept(minutes=1), guest.expiry()) == (False, None)
     queued = guest.write(lambda tx: notification_store.pending(tx, "mail", 1))
     guest.write(lambda tx: notification_store.record_attempt(tx, queued, status="failed"))
-    assert (SNAPSHOT in guest.swept(minutes=1), guest.shown().expires_at) == (False, None)
+    assert (SNAPSHOT in guest.swept(minutes=1), guest.expiry()) == (False, None)
     guest.write(lambda tx: notification_store.record_attempt(tx, queued, status="sent", sent_at=guest.now))
     assert SNAPSHOT not in guest.swept(minutes=1) + guest.swept(days=2)
     assert SNAPSHOT in guest.swept(days=1)
+
+
+def test_the_expiry_that_an_earlier_release_stored_for_discarded_data_does_not_count(guest: Guest) -> None:
+    guest.keeps()
+    guest.write(lambda tx: tx.connection.execute(update(snapshots).values(expires_at=guest.now + timedelta(days=14))))
+    assert (guest.swept(days=20), guest.expiry()) == (["nanny-1"], None)
+    assert SNAPSHOT not in guest.swept(days=100) + guest.swept(minutes=1) + guest.swept(days=2)
 
 
 def test_a_state_that_no_task_has_reported_counts_as_discarded_data(guest: Guest) -> None:
@@ -185,7 +197,7 @@ def test_a_guest_that_needs_repair_keeps_all_its_copies_without_a_reminder(guest
     guest.keeps(before=before)
     guest.has(damage=DAMAGE)
     assert (guest.swept(days=200), guest.reminders()) == ([], [])
-    assert (guest.shown().expires_at, guest.shown("snapshot").expires_at) == (None, None)
+    assert (guest.expiry(), guest.expiry("snapshot")) == (None, None)
     assert (guest.asks().orders, {one.why for one in guest.asks().spared}) == ([], {"needs_repair"})
     guest.has()
     assert guest.swept(hours=1) == ["nanny-1", *[SNAPSHOT] * (before == "downgrade")]
@@ -235,16 +247,16 @@ def test_a_waiting_removal_is_withdrawn_after_a_failure_or_a_pause(guest: Guest,
 
 def test_nothing_is_removed_during_a_pause_and_the_expiry_stays_true(guest: Guest) -> None:
     guest.patch(told=guest.report(name="nanny-1"))
-    expires_at = guest.shown("snapshot").expires_at
+    expires_at = guest.expiry("snapshot")
     guest.write(lambda tx: switch.pause(tx, PERSON, PauseRequest(), guest.now))
     assert guest.swept(days=4) == []
-    assert (guest.shown("snapshot").expires_at, need.PAUSED in guest.shown("snapshot").why) == (expires_at, True)
+    assert (guest.expiry("snapshot"), need.PAUSED in guest.shown("snapshot").why) == (expires_at, True)
     assert [one.why for one in guest.asks(guest_id="guest-100", keep=0, dry=True).spared] == ["paused"]
     with pytest.raises(Conflict) as refusal:
         guest.asks(guest_id="guest-100", keep=0)
     assert refusal.value.details["forbidden_by"] == "pause"
     guest.write(lambda tx: switch.resume(tx, PERSON, guest.now))
-    assert (guest.swept(hours=1), guest.shown("snapshot").expires_at) == (["nanny-1"], expires_at)
+    assert (guest.swept(hours=1), guest.expiry("snapshot")) == (["nanny-1"], expires_at)
 
 
 def test_the_state_of_a_destroyed_guest_gets_no_reminder(guest: Guest) -> None:
