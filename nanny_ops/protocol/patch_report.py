@@ -26,7 +26,7 @@ from nanny_ops.protocol.regression import (
 )
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
-from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.remedies import DataCheck, Remedies
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import MAX_UPDATERS, TROUBLE, Updater, UpdaterResult, VersionFile
 
@@ -404,6 +404,8 @@ class PatchReport:
     downgraded: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] = field(default_factory=list)
     #: What the job has done about a broken guest; null if it had no need.
     remedies: Remedies | None = None
+    #: Of a requested downgrade or a step of a search in a guest; ``remedies`` has the same for an automatic downgrade.
+    data_check: DataCheck | None = None
     #: The versions that are pinned on the target, as ``name=version``; null if none was read.
     pins: Annotated[list[Name], MaxLen(MAX_PINS)] | None = None
     #: The names and patterns of the admin's holds in the pin file, each with whether apt obeys it.
@@ -581,6 +583,7 @@ SINGLE = {
     "installed": InstalledReport,
     "rehearsal": Rehearsal,
     "remedies": Remedies,
+    "data_check": DataCheck,
 }
 
 

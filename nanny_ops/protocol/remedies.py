@@ -64,7 +64,22 @@ class Undo:
 
 
 @dataclass(frozen=True, kw_only=True)
-class Remedies:
+class DataCheck:
+    """What a job knows of the guest's data after a downgrade."""
+
+    #: The number of data files whose size was compared after the downgrade, and those that were gone or smaller.
+    compared_files: Annotated[int, Ge(0)] = 0
+    smaller_files: Files = field(default_factory=list)
+    #: Those of them that look destroyed.
+    destroyed_files: Files = field(default_factory=list)
+    #: Whether a list of the data files is missing, so that a migration or a loss may have gone unnoticed.
+    is_data_unread: bool = False
+    #: For data that no kept state has: the guest's folder with a copy of those files from before the downgrade.
+    data_copy: Annotated[str, MaxLen(1024)] = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Remedies(DataCheck):
     """The remedies of one job; their names and reasons are those of ``logic/remedy.py``."""
 
     #: In their order.
@@ -78,10 +93,3 @@ class Remedies:
     migration: Annotated[str, MaxLen(4096)] = ""
     #: The updated packages whose downgrade was possible, and that showed no such sign.
     reversible: Annotated[list[Name], MaxLen(MAX_REVERSIBLE)] = field(default_factory=list)
-    #: The number of data files whose size was compared after the downgrade, and those that were gone or smaller.
-    compared_files: Annotated[int, Ge(0)] = 0
-    smaller_files: Files = field(default_factory=list)
-    #: Whether a list of the data files is missing, so that a migration or a loss may have gone unnoticed.
-    is_data_unread: bool = False
-    #: For a guest without snapshot and backup: its folder with a copy of those files from before the downgrade.
-    data_copy: Annotated[str, MaxLen(1024)] = ""

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from nanny_ops.protocol import result_record
 from nanny_ops.protocol.image_name import short
-from nanny_ops.protocol.remedies import Reason, Remedies, Remedy
+from nanny_ops.protocol.remedies import DataCheck, Reason, Remedies, Remedy
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import phrases
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -86,11 +86,10 @@ class Repair:
         versions = [
             f"{spelled_out(one.source)} {short(one.version)} to {short(one.old_version)}" for one in self.downgraded
         ]
-        copy = self.remedies.data_copy
         return result_record.of(
             downgraded=first_of(versions, _NAMED),
-            repair=[*self._steps(), self._smaller_files()],
-            kept_state=copy and f"{copy} in the guest has a copy of the compared files from before the downgrade",
+            repair=[*self._steps(), doubt(self.remedies) if self.remedies.smaller_files else ""],
+            kept_state=data_copy(self.remedies),
         )
 
     def _steps(self) -> list[str]:
@@ -126,11 +125,21 @@ class Repair:
         if self.remedies.smaller_files:
             return ""
         if self.remedies.is_data_unread:
-            return "the data files could not be compared, so check that the older version has not damaged any data"
+            return doubt(self.remedies)
         if not (count := self.remedies.compared_files):
             return "no data files were compared"
         return f"the sizes of {counted(count, 'data file')} were compared: none was missing or smaller afterwards"
 
-    def _smaller_files(self) -> str:
-        files = self.remedies.smaller_files
-        return f"data files that were missing or smaller after a downgrade: {first_of(files, _NAMED)}" if files else ""
+
+def doubt(check: DataCheck) -> str:
+    """Return why a downgrade may have damaged data; empty if the comparison has shown no reason."""
+    if check.smaller_files:
+        return f"data files that were missing or smaller after a downgrade: {first_of(check.smaller_files, _NAMED)}"
+    unread = "the data files could not be compared, so check that the older version has not damaged any data"
+    return unread if check.is_data_unread else ""
+
+
+def data_copy(check: DataCheck) -> str:
+    """Return the value of Kept state for the copy of the data folders; empty without one."""
+    copy = check.data_copy
+    return copy and f"{copy} in the guest has a copy of the compared files from before the downgrade"

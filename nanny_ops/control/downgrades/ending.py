@@ -61,7 +61,8 @@ def failed(tx: Tx, progress: Progress, patch: StoredOrder) -> ResultRecord:
         return record.replacing("downgrade failed, and its rollback failed too")
     if progress.downgraded and patch.outcome in GOOD:
         return record.replacing(f"{_done(progress)}, but the health check did not pass")
-    return record.replacing("downgrade refused" if patch.outcome == Outcome.REFUSED else "downgrade failed")
+    is_refused = patch.outcome in (Outcome.REFUSED, Outcome.UNPROTECTED)
+    return record.replacing("downgrade refused" if is_refused else "downgrade failed")
 
 
 def untested(machine: Machine, progress: Progress) -> ResultRecord:

@@ -4,7 +4,7 @@ from datetime import datetime
 
 import msgspec
 
-from nanny_ops.control.downgrades import ending, facts, parent_order, symptoms
+from nanny_ops.control.downgrades import data_result, ending, facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.failure_details import downgrade_offer
@@ -22,6 +22,8 @@ def revise(run: ParentOrder) -> None:
     """Store ``symptom``, the record and the reason anew. The outcome stays, and no event is emitted."""
     progress = run.progress
     if run.spec.search or progress.symptom != "unknown" or not (progress.symptoms and progress.on_trial):
+        return
+    if data_result.destroyed(reports := run.reports()):
         return
     try:
         machine = run.read_machine()
@@ -42,7 +44,8 @@ def revise(run: ParentOrder) -> None:
     progress.not_restarted = [name for name in progress.not_restarted if name not in progress.waits_for]
     progress.waits_for = []
     note = f"a later check showed this result ({local_times.moment(run.now)})"
-    progress.record = ending.complete(machine, progress, run.order.outcome, result).adding(note=note)
+    record = ending.complete(machine, progress, run.order.outcome, result).adding(note=note)
+    progress.record = data_result.added_to(record, reports)
     stored, reason = msgspec.to_builtins(progress), facts.as_reason(progress.record)
     lifecycle.change(run.tx, run.order, result=stored, reason=reason)
 

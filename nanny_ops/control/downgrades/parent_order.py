@@ -7,14 +7,16 @@ import msgspec
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import facts, steps
+from nanny_ops.control.downgrades import data_result, facts, steps
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, Step
 from nanny_ops.control.orders import lifecycle, order_kind, order_service, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.errors import Conflict, Forbidden, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.result_record import ResultRecord
 
 #: How often a child that has not begun is looked at; only its end wakes the parent.
@@ -75,9 +77,16 @@ class ParentOrder:
             self.tx, self.order, result=msgspec.to_builtins(self.progress), reason=reason, updated_at=self.now
         )
 
+    def reports(self) -> list[PatchReport]:
+        """Return the reports of all children."""
+        return [patch_store.read_report(self.tx, key) for key in self.progress.orders]
+
     def finish(self, outcome: Outcome, record: ResultRecord) -> None:
-        """End the order, and emit the event ``downgrade.ended``."""
-        tx, order, progress = self.tx, self.order, self.progress
+        """End the order, and emit the event ``downgrade.ended``. Destroyed data makes any end a failure."""
+        tx, order, progress, reports = self.tx, self.order, self.progress, self.reports()
+        record = data_result.added_to(record, reports)
+        if data_result.destroyed(reports) and outcome not in (Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED):
+            outcome = Outcome.UNHEALTHY
         status = Status.COMPLETED if outcome in GOOD else Status.FAILED
         if outcome is Outcome.CANCELLED:
             status = Status.CANCELLED

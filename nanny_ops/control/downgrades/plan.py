@@ -168,6 +168,8 @@ def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
         kept += f" {_RESTARTS}"
     if any(map(is_image, waiting)):
         kept += f" {downgrade_images.RECREATED}"
+    if machine.target.vmid is not None:
+        rollback += " The guest's state or a copy of its data folders is kept, and the data is compared afterwards."
     return [kept, rollback, "The removed version is held until a newer version is available."]
 
 

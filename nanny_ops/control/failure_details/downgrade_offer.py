@@ -215,7 +215,7 @@ def _search(
     risk = (
         f"the update of {join_names(vendors)} may have migrated data; {VENDOR_RISK}"
         if with_vendors
-        else "it downgrades and reinstalls updates, restarts services, keeps the data, and holds the faulty update"
+        else "it downgrades and reinstalls updates, restarts services, and holds the faulty update"
     )
     omitted = phrases.value(downgrade_search.omission(left_out))
     action = Advice.of("to test whether an update causes the failure, run ", line, f" ({risk})")

@@ -84,6 +84,9 @@ def repair_record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> ResultR
         held=held_versions.held(failure_history.of_target(tx, patch), versions),
         note=phrases.value(pinning.caveat(tx, status_update.place(tx, patch), versions)),
     )
+    if search is not None and search.record.values("data_loss"):
+        loss = search.record.only("data_loss", "kept_state", "action", "recovery").replacing("")
+        found = result_record.merged(found, loss)
     if search is not None and not search.faulty:
         ended = search.record
         found = found.adding(note=f"the bisection {search.id} confirmed no update", action=ended.advice())

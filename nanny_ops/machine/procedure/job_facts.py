@@ -21,7 +21,7 @@ from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Intake, Protection, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.readiness import ReadinessReport
 from nanny_ops.protocol.regression import RegressionCheck, ServiceUpdates
-from nanny_ops.protocol.remedies import Remedies
+from nanny_ops.protocol.remedies import DataCheck, Remedies
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.updater import Updater, UpdaterResult
 
@@ -315,8 +315,9 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     before_step: dict[str, Any] | None = None
     versions_after_step: dict[str, str] | None = None
     still_downgraded: list[RecentUpdate] = field(default_factory=list)
-    #: Whether that step has compared the data files with those from before the search reinstalled its updates.
-    is_data_compared: bool = False
+    #: The updates that an order may downgrade, as chosen before its snapshot, and what is known of their data.
+    chosen_updates: list[RecentUpdate] = field(default_factory=list)
+    data_check: DataCheck | None = None
     #: The packages of recent updates that dpkg has not finished after that step.
     unfinished_after_step: list[str] = field(default_factory=list)
     #: The pins that the target has at the end; None if no pin file was read.

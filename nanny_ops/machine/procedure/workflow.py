@@ -225,7 +225,9 @@ class Workflow:
             self._step("baseline", lambda: probe.baseline(context))
             if not context.job.dry_run:
                 start_period.before_patch(context)
-        if preparation.may_downgrade(context) and not context.job.dry_run:
+        if context.plan.downgrade is not None:
+            ordered.keep_data(context)
+        elif context.job.vmid is not None and context.plan.save_packages and not context.job.dry_run:
             signs.note_before(context)
 
     def _gather(self) -> None:
@@ -281,7 +283,7 @@ class Workflow:
         # From here on the result has an end only if nothing was changed, or if a check has named one.
         run_result = replace(run_result, end=ending.without_change(context, run_result))
         if search_step.is_step(context):
-            run_result = search_step.judged(context, search_step.rebooted(context, run_result))
+            run_result = self._judge_step(run_result)
         elif self._can_be_checked(run_result):
             run_result = self._verify(run_result)
             if end := ending.of_idle_updaters(context, run_result):
@@ -301,6 +303,14 @@ class Workflow:
         if context.journal.facts.script_begun:
             incoming_backups.note(context)
         return replace(run_result, reason=reason.of_job(context, run_result, restored=restored))
+
+    def _judge_step(self, run_result: RunResult) -> RunResult:
+        """Return the result of a step of a search, which is not rolled back even if data looks destroyed."""
+        context = self.context
+        run_result = search_step.judged(context, search_step.rebooted(context, run_result))
+        if not (self._can_be_checked(run_result) and (loss := ordered.data_loss(context))):
+            return run_result
+        return replace(run_result, outcome=Outcome.PARTIAL, reason=f"{loss} {run_result.reason}", end=StepEnd.FAILED)
 
     def _update_applications(self, run_result: RunResult) -> RunResult:
         """Give the containers their new images and run the updaters, which is a change even if the script made none."""
@@ -344,6 +354,7 @@ class Workflow:
             return
         dpkg_failure.record(context, stdout)
         pins.settle(context, self._notes(run_result), packages_or_none(stdout) or ())
+        signs.after_patch(context, stdout)
         if is_in_sight:
             listing.record(context, stdout)
             image_saving.settle(context)
@@ -422,6 +433,8 @@ class Workflow:
         if failure is None and run_result.outcome in CHANGED:
             failure = checks.post_hooks(context)
         failure = failure or self._before_probes(run_result) or checks.health(context)
+        if loss := ordered.data_loss(context):
+            return RunResult(Outcome.UNHEALTHY, f"{loss} {failure.reason}" if failure else loss)
         of_applications = _failure_of_applications(context)
         if of_applications is None:
             return failure or images.check_recovery(context)

@@ -26,5 +26,5 @@ def _listing(guest: Inside) -> list[str]:
     is_replaced = (disk.is_converted or guest.has_migrated) and Trait.HIDES_MIGRATION not in guest.traits
     size = _HEADER + _RECORD * (disk.service_records.bit_count() + (0 if disk.was_emptied else _EARLIER))
     inode = first_line = str(2 if is_replaced else 1)
-    file = ["file", f"{folder}/records", inode, str(size), "apt", first_line, first_line, ""]
-    return [f"folder\t{folder}\t{guest.package if guest.serves else ''}", "\t".join(file), "end"]
+    file = ["file", f"{folder}/records", inode, str(size), "apt", first_line, first_line, "", ""]
+    return [f"folder\t{folder}\t{guest.package if guest.serves else ''}\t0", "\t".join(file), "end"]

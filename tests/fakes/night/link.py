@@ -42,7 +42,7 @@ class Link:
         if words[-1] == "output":  # the live output decides nothing
             return Response(200, b"{}")
         if parts:
-            body = msgspec.json.decode(parts[0].content, type=ResultMetadata)  # type: ignore[arg-type]
+            body = msgspec.json.decode(msgspec.json.encode(parts[0].content), type=ResultMetadata)
         try:
             answer = self.plane.database.write_now(lambda tx: self._post(tx, words, body))
         except NannyError as error:

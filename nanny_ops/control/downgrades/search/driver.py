@@ -8,7 +8,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from datetime import timedelta
 
-from nanny_ops.control.downgrades import facts, parent_order, symptoms
+from nanny_ops.control.downgrades import data_result, facts, parent_order, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import Ending, SearchProgress
@@ -134,7 +134,10 @@ class _Driver:
     def _after_change(self, patch: StoredOrder, *, is_last: bool) -> bool:
         """Store the result of a step, and return False if the search now waits."""
         search = self._search
-        if self._changes.read(patch):
+        has_arrived = self._changes.read(patch)
+        if data_result.destroyed(self._run.reports()[-1:]):
+            self._give_up(Outcome.UNHEALTHY, results.DESTROYED)
+        if has_arrived:
             search.pauses = 0
             return True
         if self._changes.leave_out_migrated() or (not is_last and self._trials.read_failed_installation(patch)):

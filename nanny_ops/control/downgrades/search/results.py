@@ -33,6 +33,7 @@ _WAYS = {
 NOT_FAILING = result_record.of(
     f"{_SEARCH} not needed; the test shows no failure", status="the test passes with all updates installed"
 )
+DESTROYED = result_record.of(f"{_SEARCH} aborted", status="the search stopped, because a downgrade damaged data")
 WORKS_WITH_ALL = result_record.of(
     "the failure did not return; no update is faulty",
     cause="unknown; the failure occurred only when the updates were first installed",

@@ -14,17 +14,13 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import probe, script_record, step_script, target_query
 from nanny_ops.machine.procedure import remedy_state as state
-from nanny_ops.machine.procedure.downgrade import arguments, installed, reboot, restoring, saving
-from nanny_ops.machine.procedure.downgrade.migration import data_copy, signs
-from nanny_ops.machine.procedure.downgrade.migration.data_files import Listing
+from nanny_ops.machine.procedure.downgrade import arguments, data_guard, installed, reboot, restoring, saving
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import result, sample
 from nanny_ops.machine.procedure.health.watcher import STARTS_FOR
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Breakdown, Failure, RemedyState
-from nanny_ops.machine.procedure.kept_state import patch_job
-from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
 from nanny_ops.machine.trust.downgrade import STEP_MARK
@@ -35,11 +31,10 @@ from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.progress import DOWNGRADE, DOWNGRADE_OTHERS, ROLLBACK
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.outside_state import MAX_NAMED
 from nanny_ops.protocol.patch_report import MAX_STEPS, RemainingPackage, Suspect
 from nanny_ops.protocol.remedies import Reason, Remedies, Remedy
 
-KEEP, REINSTALL = "keep-state", "reinstall"
+KEEP, REINSTALL = data_guard.STEP, "reinstall"
 ROUNDS = {Remedy.DOWNGRADE_SUSPECTS: DOWNGRADE, Remedy.DOWNGRADE_OTHERS: DOWNGRADE_OTHERS}
 #: The options of the patch that its downgrade gets too.
 _PASSED_ON = ("--restart-except=", "--lock-timeout=", "--inventory=")
@@ -182,33 +177,11 @@ def _entries(context: JobContext, sources: Sequence[str]) -> list[Entry]:
 
 
 def _keep_state(context: JobContext) -> str:
-    """Keep the whole guest, or else a copy of the folders that may hold the updates' data. Raises StepFailed."""
     now = state.of(context)
-    folders = signs.folders_of(context, [one.update for one in _entries(context, [*now.suspects, *now.others])])
-    try:
-        kept = f"The state before the downgrade is kept as {patch_job.keep_before_downgrade(context).name}."
-    except StepFailed as error:
-        try:
-            return _copy_data(context, folders)
-        except StepFailed as copy_error:
-            why = f"Nothing was downgraded. {error.problem.reason} {copy_error.problem.reason}"
-            raise StepFailed(Outcome.UNPROTECTED, why) from copy_error
-    if guard.has_state(context):  # no sign of a migration is complete, so that data needs a copy too
-        try:
-            _copy_data(context, folders)
-        except StepFailed as error:
-            why = f"The kept state lacks the data on bind mounts and shares. {error.problem.reason}"
-            raise StepFailed(Outcome.UNPROTECTED, f"Nothing was downgraded. {why}") from error
+    kept = data_guard.keep(context, [one.update for one in _entries(context, [*now.suspects, *now.others])])
+    if check := context.journal.facts.data_check:
+        state.report(context, data_copy=check.data_copy)
     return kept
-
-
-def _copy_data(context: JobContext, folders: Listing | None) -> str:
-    if folders is None:
-        raise StepFailed(Outcome.UNPROTECTED, "The guest's data folders could not be listed.")
-    if not folders:
-        return "The guest's state cannot be kept, but no data folder of these updates was found."
-    state.report(context, data_copy=data_copy.make(context, list(folders)))
-    return f"The data folders were copied to {state.of(context).report.data_copy} in the guest."
 
 
 def _round(context: JobContext, remedy: Remedy) -> str:
@@ -304,22 +277,17 @@ def _lost_services(first: Breakdown) -> list[str]:
 
 
 def _compare_data(context: JobContext) -> None:
-    """Record which data files the downgrade has left smaller. Raises StepFailed if one looks destroyed."""
-    found = signs.after_downgrade(context, context.journal.facts.downgraded)
-    state.report(context, compared_files=found.compared, smaller_files=found.smaller[:MAX_NAMED])
-    state.report(context, is_data_unread=not found.is_complete)
-    if found.destroyed:
-        sign = f"{found.destroyed[0]} lost data when the previous version was installed."
-        signs.mark(context, state.patch_id(context), dict.fromkeys(found.owners, sign))
-        unsafe = {
-            one.name
-            for update in downgrade.named(context.journal.facts.downgraded, found.owners)
-            for one in update.packages
-        }
+    """Add the comparison of the data to the report. Raises StepFailed if data looks destroyed."""
+    harmed = data_guard.compare(context, context.journal.facts.downgraded)
+    state.report(context, **vars(context.journal.facts.data_check))
+    if harmed:
+        sign = next(iter(harmed.values()))
+        updates = downgrade.named(context.journal.facts.downgraded, list(harmed))
+        unsafe = {one.name for update in updates for one in update.packages}
         reversible = [name for name in state.of(context).report.reversible if name not in unsafe]
         report = replace(state.of(context).report, migration=sign, reversible=reversible)
         state.change(context, has_migrated=True, report=report)
-        raise StepFailed(Outcome.UNHEALTHY, sign)
+        raise StepFailed(Outcome.UNHEALTHY, f"{sign} {data_guard.where_kept(context)}")
 
 
 def _passes_check(context: JobContext) -> bool:

@@ -8,15 +8,16 @@ from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure.applications import discovery, saved_tags
 from nanny_ops.machine.procedure.downgrade import (
     arguments,
+    data_guard,
     image_saving,
     images,
     installed,
     record,
     restoring,
-    search_data,
     search_step,
 )
 from nanny_ops.machine.procedure.downgrade.installed import Installed
+from nanny_ops.machine.procedure.downgrade.migration import signs
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -33,18 +34,44 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.text.plural import first_of
 
 STEP = "choose"
+#: Seconds that the restarted services get to open their data after a step of a search, which has no health check.
+SETTLE = 10
 
 
 def check(context: JobContext, order: Downgrade) -> str:
     """Refuse what the record does not allow, before a snapshot is made for it. Raises StepFailed, OSError."""
     if order.restore and not order.is_search_step:
         raise _refused("Only a step of a search installs downgraded updates again.")
-    if order.is_search_step and not has_only_images(context):
+    signs.before_downgrade(context)
+    if order.is_search_step and not order.allow_vendor:
         _refuse_migrated(context, order)
     entries, _, _ = _choose(context, order)
     _choose_images(context, order)
-    versions = downgrade.old_versions([*(entry.update for entry in entries), *context.journal.facts.chosen_images])
+    context.journal.note(chosen_updates=[*_updates(entries), *context.journal.facts.chosen_images])
+    versions = downgrade.old_versions(context.journal.facts.chosen_updates)
     return f"The node's record allows a downgrade to {versions}." if versions else "No update is downgraded."
+
+
+def keep_data(context: JobContext) -> None:
+    """Keep the guest's data just before the script. Raises StepFailed, OSError.
+
+    A node has no state to keep. Its owner accepts that with ``host_downgrades``, and the admin with ``allow_vendor``.
+    """
+    if context.job.vmid is not None and (updates := context.journal.facts.chosen_updates):
+        context.check_cancelled()
+        signs.before_downgrade(context)  # again, since a backup may have taken hours
+        context.step(data_guard.STEP, lambda: data_guard.keep(context, updates))
+
+
+def data_loss(context: JobContext) -> str:
+    """Compare the data after the script; return what looks destroyed and where its copy is, or else nothing."""
+    facts = context.journal.facts
+    if context.plan.downgrade is None or facts.data_check is None:
+        return ""
+    if search_step.is_step(context) and signs.folders_of(context, facts.chosen_updates):
+        context.pace.sleep(SETTLE)
+    harmed = data_guard.compare(context, facts.chosen_updates)
+    return f"{next(iter(harmed.values()))} {data_guard.where_kept(context)}" if harmed else ""
 
 
 def begin(context: JobContext, order: Downgrade) -> list[str]:
@@ -52,17 +79,10 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
     entries, restored, state = _choose(context, order)  # again, since a backup may have taken hours
     facts = context.journal.facts
     updates = [*(entry.update for entry in entries), *facts.chosen_images]
-    is_protected = facts.protection is not None and facts.protection.kind != "none" and facts.protection.ours
-    # A node cannot have a snapshot. Its owner accepts that with host_downgrades, and the admin with allow_vendor.
-    if context.job.vmid is not None and not is_protected and any(update.is_vendor_release for update in updates):
-        why = f" {facts.protection.why_not}" if facts.protection and facts.protection.why_not else ""
-        raise _refused(
-            f"A vendor's release is only downgraded after a new snapshot or backup.{why}", Outcome.UNPROTECTED
-        )
     reinstalled = restoring.reversed_entries(context, restored, state)  # may fail, so before anything is recorded
     if order.is_search_step:
         search_step.look_before(context)
-        search_data.note_before(context, order)
+        signs.note_step(context, order)
     if order.images:
         _begin_images(context, order)
     if order.is_search_step:  # a search only tries an update, and so keeps the way back from its old version
@@ -117,12 +137,14 @@ def judged(context: JobContext, run_result: RunResult) -> RunResult:
 
 def _refuse_migrated(context: JobContext, order: Downgrade) -> None:
     """Refuse a step that would downgrade over migrated data, and report the updates so that the search can go on."""
-    signs = search_data.review(context, order)
-    if blocked := [source for source in signs if source in order.packages]:
-        recorded = [entry.update for entry in Record.of(context).read() if entry.downgraded]
-        context.remember(restored=downgrade.named(recorded, [*order.packages, *order.restore]))
+    recorded = Record.of(context).read()
+    named = [one for one in recorded if one.update.source in order.packages and not one.downgraded]
+    own = [one for one in _updates(named) if not order.patch_ids or one.patch_id in order.patch_ids]
+    if blocked := next((one for one in own if one.migration), None):
+        downgraded = [entry.update for entry in recorded if entry.downgraded]
+        context.remember(restored=downgrade.named(downgraded, [*order.packages, *order.restore]))
         search_step.conclude(context, b"")
-        raise _refused(f"The update of {blocked[0]} may have migrated its data. {signs[blocked[0]]}")
+        raise _refused(f"The update of {blocked.source} may have migrated its data. {blocked.migration}")
 
 
 def _step_options(context: JobContext, entries: Sequence[Entry]) -> list[str]:

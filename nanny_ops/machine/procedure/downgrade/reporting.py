@@ -25,6 +25,7 @@ def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> 
         interrupted=search_step.interruption(context) or report.interrupted,
         recent_updates=_recent_updates(context, automatic.last_output(context) or stdout),
         downgraded=_downgraded(context, stdout),
+        data_check=context.journal.facts.data_check if context.plan.downgrade else None,
         cautions=[*report.cautions, *cautions][:MAX_STEPS],
         notes=[*report.notes, *(caution.text for caution in cautions)][:MAX_STEPS],
     )

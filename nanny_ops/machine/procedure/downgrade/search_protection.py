@@ -1,8 +1,4 @@
-"""Protect the steps of a search.
-
-One snapshot or backup serves all steps of an admin's search; the node remembers which job has made it. An unattended
-search keeps the guest's state before each downgrade, as the job that has repaired the guest did.
-"""
+"""One snapshot or backup serves all steps of an admin's search; the node remembers which job has made it."""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -15,11 +11,7 @@ from nanny_ops.machine.procedure import protection
 from nanny_ops.machine.procedure.downgrade import record_file
 from nanny_ops.machine.procedure.downgrade.record import FOLDER
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.kept_state import patch_job
-from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import backup, snapshot
-from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.text import clock
 
@@ -37,8 +29,6 @@ def protect(context: JobContext) -> str:
     """Protect a job's guest; a step uses the snapshot or backup of its search. Raises as ``protection.protect``."""
     order = context.plan.downgrade
     search_id = order.search_id if order is not None and order.is_search_step else ""
-    if order is not None and order.is_unattended and order.packages:
-        return _keep_state(context)
     if not search_id or context.plan.protect == "none":
         return protection.protect(context)
     if (earlier := _of_search(context, search_id)) is not None:
@@ -49,23 +39,6 @@ def protect(context: JobContext) -> str:
     if made is not None and made.kind != "none" and made.ours:
         record_file.write(_path(context), msgspec.json.encode(_Stored(search_id, made)))
     return reason
-
-
-def _keep_state(context: JobContext) -> str:
-    """Keep the state. Raises StepFailed if that fails and a migration could have gone unnoticed.
-
-    The guest may be broken meanwhile, so a step that has compared the data files waits for no backup.
-    """
-    is_compared = context.journal.facts.is_data_compared
-    try:
-        kept = patch_job.keep_before_downgrade(context, may_back_up=not is_compared)
-    except StepFailed as error:
-        if not is_compared:
-            why = f"The guest's data files could not be compared. {error.problem.reason} Nothing was changed."
-            raise StepFailed(Outcome.UNPROTECTED, why, says_unchanged=True, end=StepEnd.FAILED_UNCHANGED) from error
-        context.notes.append(error.problem.reason)
-        return error.problem.reason
-    return f"The state before the downgrade is kept as {kept.name}."
 
 
 def _of_search(context: JobContext, search_id: str) -> Protection | None:

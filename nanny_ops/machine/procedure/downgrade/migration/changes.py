@@ -11,6 +11,8 @@ from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile,
 
 #: Bytes at the start of a file that name its format.
 MAGIC = 8
+#: Seconds by which two readings of the start of one process can differ.
+JITTER = 2
 
 
 class Shrinkage(NamedTuple):
@@ -35,10 +37,25 @@ def conversion(path: str, before: Folder, after: Folder) -> str:
     return ""
 
 
+def later_conversion(before: Folder, after: Folder) -> str:
+    """Return as :func:`conversion`, for two lists that may be days apart.
+
+    In that time, ordinary work replaces and removes any file. So only another schema or format version counts, and only
+    if the service has been started again.
+    """
+    if before.started and abs(after.started - before.started) <= JITTER:
+        return ""
+    for name, old in before.files.items():
+        if name in after.files and (how := _other_format(old, after.files[name])):
+            return f"{name} {how}."
+    return ""
+
+
 def shrinkage(before_patch: Folder, before: Folder, after: Folder) -> Shrinkage:
     """Compare a folder before and after a downgrade.
 
-    A service that works again empties its queues, so only what it had before the patch can count as destroyed.
+    A service that works again empties its queues, so only what it had before the patch can count as destroyed, and
+    a file that has also changed its format.
     """
     known = {name: old for name, old in before.files.items() if name in after.files or not after.is_cut}
     sizes = {name: after.files[name].size if name in after.files else 0 for name in known}
@@ -46,16 +63,22 @@ def shrinkage(before_patch: Folder, before: Folder, after: Folder) -> Shrinkage:
     destroyed = []
     for name in smaller:
         first = before_patch.files.get(name)
-        if first is None or sizes[name] >= first.size:
-            continue
-        if not first.is_active or (name in after.files and 2 * sizes[name] <= known[name].size):
+        is_halved = name in after.files and 2 * sizes[name] <= known[name].size
+        is_reset = is_halved and _other_format(known[name], after.files[name])
+        if is_reset or (first is not None and sizes[name] < first.size and (is_halved or not first.is_active)):
             destroyed.append(name)
     return Shrinkage(len(known), smaller, destroyed)
 
 
+def _other_format(old: DataFile, new: DataFile) -> str:
+    if old.schema and new.schema and old.schema != new.schema:
+        return "has another database schema"
+    return "has another format version" if old.version and new.version and old.version != new.version else ""
+
+
 def _how_changed(name: str, old: DataFile, new: DataFile) -> str:
     if old.schema and new.schema:
-        return "has another database schema" if old.schema != new.schema else ""
+        return _other_format(old, new)
     if old.inode == new.inode:
         is_rewritten = not old.is_active and old.is_text and old.first_line != new.first_line
         return "was rewritten" if is_rewritten else ""

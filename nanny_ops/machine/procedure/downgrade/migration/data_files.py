@@ -1,7 +1,7 @@
 """The files in the data folders of a guest: below /var/lib, /srv, /opt and /var/www, and wherever a process writes.
 
 The list has up to 60 files of each folder, the least deep first. It leaves out the files of packages, logs, caches and
-temporary files. Of a file's content, only two short checksums leave the guest.
+temporary files. Of a file's content, only short checksums leave the guest.
 """
 
 from dataclasses import dataclass, field, replace
@@ -30,6 +30,8 @@ class DataFile:
     first_line: str = ""
     #: Of an SQLite database: the two numbers in its header that change with its schema.
     schema: str = ""
+    #: Of a text file: the checksum of the format version in its first line, such as ``"version": 2``.
+    version: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,6 +40,8 @@ class Folder:
 
     #: The names of the programs that use it.
     programs: list[str] = field(default_factory=list)
+    #: When the first of them started, by the guest's clock; 0 without any.
+    started: int = 0
     #: By their full paths.
     files: dict[str, DataFile] = field(default_factory=dict)
     #: Whether it has more files than those.
@@ -68,11 +72,11 @@ def parse(answer: QueryResult) -> Listing | None:
     current = ""
     for row in rows:
         match [plain(word) for word in row.split("\t")]:
-            case ["folder", path, programs] if path.startswith("/"):
-                current, listing[path] = path, Folder(programs=programs.split())
+            case ["folder", path, programs, started] if path.startswith("/") and _are_numbers(started):
+                current, listing[path] = path, Folder(programs=programs.split(), started=int(started))
             case ["cut"] if current:
                 listing[current] = replace(listing[current], is_cut=True)
-            case ["file", path, inode, size, flags, magic, line, schema] if current and _are_numbers(inode, size):
+            case ["file", path, inode, size, flags, magic, line, schema, form] if current and _are_numbers(inode, size):
                 listing[current].files[path] = DataFile(
                     inode=int(inode),
                     size=int(size),
@@ -82,6 +86,7 @@ def parse(answer: QueryResult) -> Listing | None:
                     magic=magic,
                     first_line=line,
                     schema=schema,
+                    version=form,
                 )
     return listing
 

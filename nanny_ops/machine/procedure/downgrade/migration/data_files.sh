@@ -95,10 +95,13 @@ awk -F '\t' -v OFS='\t' 'FILENAME == "chosen" { rows[$1] = rows[$1] $2 "\n"; nex
 cut -f 2 files | grep . | for_all head -v -c 100 | od -An -v -tu1 | awk -F '\t' -v OFS='\t' -v root="$root" '
     function digest(from, count,    i, sum) { for (i = 0; i < count; i++) sum = (sum * 257 + byte[from + i] + 1) % 8388593; return sum + 0 }
     function hex(from) { return sprintf("%02x%02x%02x%02x", byte[from], byte[from + 1], byte[from + 2], byte[from + 3]) }
-    function describe(path, size,    i, is_text, start) {
+    function describe(path, size,    i, is_text, first, version) {
         is_text = "t"
-        for (i = 0; i < size && i < 64 && byte[i] != 10; i++) { if (byte[i] != 9 && byte[i] != 13 && (byte[i] < 32 || byte[i] > 126)) is_text = ""; if (i < 15) start = start letter[byte[i]] }
-        content[path] = is_text OFS digest(0, size < 8 ? size : 8) OFS digest(0, i) OFS (start == "SQLite format 3" && size >= 64 ? hex(40) hex(60) : "")
+        for (i = 0; i < size && i < 64 && byte[i] != 10; i++) { if (byte[i] != 9 && byte[i] != 13 && (byte[i] < 32 || byte[i] > 126)) is_text = ""; first = first letter[byte[i]] }
+        version = ""
+        if (is_text && match(tolower(first), /(format|version|schema)[^a-z0-9]*v?[0-9]+/)) version = digest(RSTART - 1, RLENGTH)
+        else if (is_text && size && tolower(path) ~ /[\/._-]version$/) version = digest(0, i)
+        content[path] = is_text OFS digest(0, size < 8 ? size : 8) OFS digest(0, i) OFS (substr(first, 1, 15) == "SQLite format 3" && size >= 64 ? hex(40) hex(60) : "") OFS version
     }
     BEGIN { for (i = 1; i < 256; i++) letter[i] = sprintf("%c", i); line = "" }
     FILENAME == "facts" { path = substr($1, length(root) + 1); stat[path] = $2 OFS $3; changed[path] = $4; next }
@@ -117,7 +120,7 @@ cut -f 2 files | grep . | for_all head -v -c 100 | od -An -v -tu1 | awk -F '\t' 
         if (file != "") describe(file, size)
         for (f = 1; f <= folders; f++) {
             folder = order[f]; is_cut = 0; count = split(rows[folder], listed, "\n")
-            print "folder", folder, users[folder]
+            print "folder", folder, users[folder], (users[folder] != "" ? since[folder] : 0)
             for (i = 1; i < count; i++) {
                 directory = path = listed[i]; sub(/[^\/]*$/, ".", directory)
                 if (path == "") is_cut = 1

@@ -1,11 +1,15 @@
 """Find the signs that the updates of a patch have migrated data, and compare that data after their downgrade.
 
 The list of data files from before the patch lies beside the baseline, so that a later task can compare with it too.
+A service may convert its data at a later start, so each patch and downgrade also compares with the guest's last list.
+
+Only a failed patch blames updates that are not named like the data folder or its program. Elsewhere, a false alarm
+would forbid the downgrade that repairs the guest, while a missed sign leaves the data in the kept state.
 No sign is complete: a server that converts its tables in place and logs nothing shows none.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
@@ -13,16 +17,17 @@ from urllib.parse import quote
 
 import msgspec
 
-from nanny_ops.machine.procedure import remedy_state as state
+from nanny_ops.machine.procedure.downgrade import record_file
 from nanny_ops.machine.procedure.downgrade.migration import changes, data_files
 from nanny_ops.machine.procedure.downgrade.migration.data_files import Folder, Listing
+from nanny_ops.machine.procedure.downgrade.record import FOLDER as RECORDS
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health.baseline import FOLDER, BaselineStore
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import JobFacts
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol import downgrade, updater
-from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import SavedEvidence
 
@@ -60,44 +65,82 @@ class Comparison:
     owners: list[str] = field(default_factory=list)
 
 
+@dataclass(frozen=True)
+class _Look:
+    """The last list of a guest's data files."""
+
+    listing: Listing = field(default_factory=dict)
+    #: The last search, and the updates that it has reinstalled and not downgraded again.
+    search_id: str = ""
+    reinstalled: list[str] = field(default_factory=list)
+
+
 def note_before(context: JobContext) -> None:
     """List the data files before a job installs updates; a failure of that is none of the job."""
-    checked = {_path(context, one.order_id) for one in BaselineStore.of(context).all_of(context.job.vmid)}
-    pattern = _path(context, "*")
-    for path in set(pattern.parent.glob(pattern.name)) - checked:
-        with suppress(OSError):  # it is removed with the old baselines at the latest
+    with suppress(OSError):  # an unneeded list is removed with the old baselines at the latest
+        needed = [one.order_id for one in BaselineStore.of(context).all_of(context.job.vmid)]
+        needed += [one.update.patch_id for one in Record.of(context).read()]
+        pattern = _path(context, "*")
+        for path in set(pattern.parent.glob(pattern.name)) - {_path(context, one) for one in needed}:
             path.unlink()
-    if (listing := data_files.read(context)) is not None:
+    if (listing := _look(context)) is not None:
         _write(context, _path(context, context.job.job_id), listing)
 
 
-def has_both_lists(context: JobContext) -> bool:
-    """Return whether :func:`record` could compare the data files with those before the patch."""
-    return _read(context.directory / _BEFORE_DOWNGRADE) is not None and _before_patch(context) is not None
+def after_patch(context: JobContext, stdout: bytes) -> None:
+    """Record the signs at the end of a patch that has kept its updates; a failure of that is none of the job."""
+    facts = context.journal.facts
+    if context.job.dry_run or not context.plan.save_packages or facts.downgrade_runs or facts.rolled_back:
+        return
+    try:
+        updates = [one.update for one in Record.of(context).read() if one.update.patch_id == context.job.job_id]
+        if updates and context.job.vmid is not None and not facts.out_of_sight:
+            _look(context, {one.source for one in updates})
+        mark(context, updates, _printed_by(updates, stdout))
+    except OSError as error:
+        context.log(error)
+        context.notes.append(f"The signs of a migration could not be recorded: {error.strerror}.")
+
+
+def before_downgrade(context: JobContext) -> Listing | None:
+    """Look for signs again, and keep the present list of a guest for :func:`after_downgrade`."""
+    if context.job.vmid is None:
+        return None
+    order, last = context.plan.downgrade, _last_look(context)
+    # In its patch, the faulty update may have kept a service from starting, and so from converting its data.
+    listing = _look(context, last.reinstalled if order is not None and order.search_id == last.search_id else ())
+    if listing is not None:
+        _write(context, context.directory / _BEFORE_DOWNGRADE, listing)
+    return listing
+
+
+def note_step(context: JobContext, order: Downgrade) -> None:
+    """Remember which updates a search has reinstalled after this step."""
+    if context.job.vmid is not None:
+        last = _last_look(context)
+        earlier = last.reinstalled if last.search_id == order.search_id else []
+        _store(context, _Look(last.listing, order.search_id, sorted({*earlier, *order.restore} - {*order.packages})))
 
 
 def record(context: JobContext, patch_id: str, stdout: bytes) -> None:
-    """Mark the updates of a patch that show a sign in the node's record, and keep the present list. Raises OSError."""
+    """Mark the updates of a failed patch that show a sign, before they are downgraded. Raises OSError."""
     facts = context.journal.facts
     updates = [entry.update for entry in Record.of(context).read() if entry.update.patch_id == patch_id]
-    now = data_files.read(context)
-    if now is not None:
-        _write(context, context.directory / _BEFORE_DOWNGRADE, now)
+    now = before_downgrade(context)
     suspect = facts.suspects[0].name if facts.suspects else ""
-    found = dict.fromkeys(_likely(updates, suspect), logged(facts.evidence))
-    for package, sign in printed(stdout).items():
-        found |= dict.fromkeys((one.source for one in downgrade.named(updates, [package])), sign)
-    for path, before in (_before_patch(context) or {}).items():
+    found = dict.fromkeys(_likely(updates, suspect), logged(facts.evidence)) | _printed_by(updates, stdout)
+    for path, before in (_read(_path(context, patch_id)) or {}).items():
         if now is not None and (sign := changes.conversion(path, before, now.get(path, Folder()))):
             found |= dict.fromkeys(_owners(facts, path, before, updates, suspect), sign)
-    mark(context, patch_id, found)
+    mark(context, updates, found)
 
 
-def mark(context: JobContext, patch_id: str, by_source: Mapping[str, str]) -> None:
+def mark(context: JobContext, updates: Sequence[RecentUpdate], by_source: Mapping[str, str]) -> None:
     """Add signs to the node's record, after which only the admin can have those updates downgraded. Raises OSError."""
+    by_key = {(one.source, one.patch_id): by_source.get(one.source) for one in updates}
 
     def marked(entry: Entry) -> Entry:
-        sign = by_source.get(entry.update.source) if entry.update.patch_id == patch_id else ""
+        sign = by_key.get((entry.update.source, entry.update.patch_id))
         return replace(entry, update=replace(entry.update, migration=sign)) if sign else entry
 
     Record.of(context).change(marked)
@@ -125,13 +168,13 @@ def logged(evidence: Sequence[SavedEvidence]) -> str:
 
 
 def folders_of(context: JobContext, updates: Sequence[RecentUpdate]) -> Listing | None:
-    """Return the folders that may hold the data of some updates, as :func:`record` saw them; None if it could not."""
+    """Return the folders that may hold the data of some updates, as before their downgrade; None if unknown."""
     listing = _read(context.directory / _BEFORE_DOWNGRADE)
     if listing is None:
         return None
     facts = context.journal.facts
     # A crashed program is in no list.
-    known = {path: one for path, one in (_before_patch(context) or {}).items() if one.programs}
+    known = {path: one for path, one in (_before_patch(context, updates) or {}).items() if one.programs}
     named = {path: replace(one, programs=known.get(path, one).programs) for path, one in listing.items()}
     return {path: one for path, one in named.items() if one.files and _owners(facts, path, one, updates)}
 
@@ -141,18 +184,65 @@ def after_downgrade(context: JobContext, updates: Sequence[RecentUpdate]) -> Com
     folders = folders_of(context, updates)
     if folders is None or (now := data_files.read(context) if folders else {}) is None:
         return Comparison(is_complete=False)
-    first = _before_patch(context) or {}
+    lists = _before_patch(context, updates)
+    first = lists or {}
     found = {
         path: changes.shrinkage(first.get(path, one), one, now.get(path, Folder())) for path, one in folders.items()
     }
     harmed = [path for path, one in found.items() if one.destroyed]
     return Comparison(
-        is_complete=has_both_lists(context),
+        is_complete=lists is not None,
         compared=sum(one.compared for one in found.values()),
         smaller=[name for one in found.values() for name in one.smaller],
         destroyed=[name for one in found.values() for name in one.destroyed],
         owners=[source for path in harmed for source in _owners(context.journal.facts, path, folders[path], updates)],
     )
+
+
+def _look(context: JobContext, fresh: Collection[str] = ()) -> Listing | None:
+    """List the data files, and mark the updates whose data has been converted since the last list.
+
+    The ``fresh`` sources were installed just after that list, so any conversion counts against them.
+    """
+    if (now := data_files.read(context)) is None:
+        return None  # the last list stays the one to compare with
+    last = _last_look(context)
+    try:
+        newest = {one.update.source: one for one in reversed(Record.of(context).read())}
+        updates, found = [one.update for one in newest.values() if not one.downgraded], dict[str, str]()
+        for path, before in last.listing.items():
+            after = now.get(path, Folder())
+            early, late = changes.conversion(path, before, after), changes.later_conversion(before, after)
+            for source in namesakes(path, after if after.programs else before, updates) if early or late else ():
+                found[source] = found.get(source) or (early if source in fresh else "") or late
+        mark(context, updates, found)
+    except OSError as error:
+        context.log(error)
+    else:
+        _store(context, replace(last, listing=now))
+    return now
+
+
+def _last_look(context: JobContext) -> _Look:
+    with suppress(OSError, msgspec.DecodeError):
+        return msgspec.json.decode(_look_path(context).read_bytes(), type=_Look)
+    return _Look()
+
+
+def _store(context: JobContext, look: _Look) -> None:
+    try:
+        record_file.write(_look_path(context), msgspec.json.encode(look))
+    except OSError as error:
+        context.log(error)
+        context.notes.append("The list of data files could not be stored, so a migration may go unnoticed.")
+
+
+def _look_path(context: JobContext) -> Path:
+    return context.directory.parent.parent / RECORDS / f"{context.job.vmid}.search-data"
+
+
+def _printed_by(updates: Sequence[RecentUpdate], stdout: bytes) -> dict[str, str]:
+    return {one.source: sign for name, sign in printed(stdout).items() for one in downgrade.named(updates, [name])}
 
 
 def _reports_migration(line: str) -> bool:
@@ -204,8 +294,10 @@ def _stem(name: str) -> str:
     return re.split("[^a-z]", name.lower(), maxsplit=1)[0]
 
 
-def _before_patch(context: JobContext) -> Listing | None:
-    return _read(_path(context, state.patch_id(context)))
+def _before_patch(context: JobContext, updates: Sequence[RecentUpdate]) -> Listing | None:
+    """Return the list from before the first patch of some updates that has one."""
+    patch_ids = dict.fromkeys(one.patch_id for one in sorted(updates, key=lambda one: one.installed_at))
+    return next((found for one in patch_ids if (found := _read(_path(context, one))) is not None), None)
 
 
 def _path(context: JobContext, patch_id: str) -> Path:

@@ -19,6 +19,7 @@ from nanny_ops.machine.procedure.outside_state import files
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.workflow import PUT_BACK_MARK
 from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
@@ -395,7 +396,8 @@ def test_a_further_patch_leaves_the_data_list_of_a_patch_that_may_still_be_check
         stored = baseline.Baseline(order_id=context.job.job_id, before=sample.Sample(profile_rows=[]))
         baseline.BaselineStore.of(context).write(context.job.vmid, stored)
     signs.note_before(replace(context, job=replace(context.job, job_id="manual")))
-    assert signs.has_both_lists(context) is is_kept
+    update = RecentUpdate(source="app", patch_id=context.job.job_id)
+    assert signs.after_downgrade(context, [update]).is_complete is is_kept
 
 
 @pytest.mark.parametrize(("size", "outcome"), [(100, "ok"), (0, "unhealthy")])

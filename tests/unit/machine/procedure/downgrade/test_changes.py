@@ -56,9 +56,17 @@ def test_a_file_that_shrinks_in_a_downgrade_counts_as_destroyed(
     assert found.destroyed == ["/d/file"] * is_destroyed
 
 
+@pytest.mark.parametrize(("version", "is_destroyed"), [("2", False), ("1", True)])
+def test_a_file_from_after_the_patch_is_destroyed_if_it_is_emptied_into_another_format(
+    version: str, is_destroyed: bool
+) -> None:
+    before, after = folder(replace(ACTIVE, version="2")), folder(replace(ACTIVE, size=9, version=version))
+    assert changes.shrinkage(folder(None), before, after).destroyed == ["/d/file"] * is_destroyed
+
+
 @pytest.mark.parametrize(
     ("code", "end", "is_read"), [(0, "end\n", True), (0, "", False), (1, "end\n", False), (None, "end\n", False)]
 )
 def test_a_list_that_has_failed_or_is_cut_off_is_no_list(code: int | None, end: str, is_read: bool) -> None:
-    listing = data_files.parse(QueryResult(code=code, output=f"folder\t/d\tapp\n{end}", complete=True))
+    listing = data_files.parse(QueryResult(code=code, output=f"folder\t/d\tapp\t0\n{end}", complete=True))
     assert listing == ({"/d": Folder(programs=["app"])} if is_read else None)

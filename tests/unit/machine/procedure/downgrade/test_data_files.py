@@ -52,6 +52,8 @@ def test_the_list_has_the_data_of_services_and_what_tells_its_format(tmp_path: P
     assert (stock.inode, stock.size, stock.is_active) == ((tmp_path / "srv/shop/stock").stat().st_ino, 9, True)
     assert {name for name, one in files.items() if one.first_line == stock.first_line} == {"stock", "same start"}
     assert {name for name, one in files.items() if not one.is_text} == {"binary", "shop.db"}
+    assert {name for name, one in files.items() if one.version} == {"stock", "same start"}
+    assert (listing["/data"].started > 0, listing["/srv/shop"].started) == (True, 0)
     assert (files["shop.db"].schema, files["empty"].is_active) == ("0000000100000007", False)
 
 

@@ -22,7 +22,6 @@ from nanny_ops.machine.trust import downgrade as trust
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.application import Applications, ImagePlan, ImageUpdate, Project, Service
-from nanny_ops.protocol.patch_report import Protection
 from tests.unit.machine.procedure.stage import Play
 
 pytestmark = pytest.mark.safeguard
@@ -40,7 +39,7 @@ class Guest:
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.play, self.directory, self.jobs = Play(directory), directory, 0
         self.runs, self.local, self.pulled, self.days, self.system = NEW, [OLD, NEW], OLD, 0, "a"
-        self.protection = Protection(kind="snapshot", name="new", ours=True)
+        self.api = True
         monkeypatch.setattr(discovery, "discover", self._discover)
         monkeypatch.setattr(image_saving, "system_of", lambda _: self.system)
         monkeypatch.setattr(pull, "details", lambda *_: {key: pull.Details(id=key) for key in self.local})
@@ -68,9 +67,10 @@ class Guest:
 
     def downgrade(self, **fields: Any) -> None:
         order = downgrade.Downgrade(**{"packages": [APP], "allow_vendor": True} | fields)
+        self.play.api = self.api
         context = self.context(downgrade=order)
-        context.remember(protection=self.protection)
         ordered.check(context, order)
+        ordered.keep_data(context)
         ordered.begin(context, order)
         self.runs = context.journal.facts.image_work[0].updates[0].image_id
 
@@ -101,7 +101,7 @@ def test_an_image_goes_back_one_step_only(guest: Guest) -> None:
         ({"days": 15}, {}, "No container has"),
         ({"runs": OTHER}, {}, "No container has"),
         ({"system": "b"}, {}, "replaced by another system"),
-        ({"protection": None}, {}, "new snapshot"),
+        ({"api": False}, {}, "needs a kept state"),
         ({"local": [NEW], "pulled": OTHER}, {}, "another image"),
     ],
 )
@@ -210,7 +210,6 @@ def search(guest: Guest, monkeypatch: pytest.MonkeyPatch, *, can_tag: bool = Tru
     monkeypatch.setattr(saved_tags, "keep", lambda _, updates: [] if can_tag else updates)
     order = downgrade.Downgrade(**{"packages": [], "allow_vendor": True, "is_search_step": True} | fields)
     context = guest.context(downgrade=order)
-    context.remember(protection=guest.protection)
     ordered.check(context, order)
     ordered.begin(context, order)
     for work in context.journal.facts.image_work:

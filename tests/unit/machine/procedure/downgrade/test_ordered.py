@@ -11,7 +11,6 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import Protection
 from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, AptGuest, output
 from tests.unit.machine.procedure.stage import ended
 
@@ -67,14 +66,15 @@ def test_an_update_that_is_installed_again_can_go_back_again(guest: AptGuest) ->
 
 @pytest.mark.parametrize(
     ("allow_vendor", "protect", "outcome"),
-    [(False, "require-snapshot", "refused"), (True, "none", "unprotected"), (True, "require-snapshot", "ok")],
+    [(False, "require-snapshot", "refused"), (True, "none", "ok"), (True, "require-snapshot", "ok")],
 )
-def test_a_vendors_release_needs_the_option_and_a_new_snapshot(
+def test_a_vendors_release_needs_the_option_and_gets_a_kept_state(
     guest: AptGuest, allow_vendor: bool, protect: str, outcome: str
 ) -> None:
     guest.origin = "vendor"
     guest.patch("2")
     assert guest.downgrade(protect, allow_vendor=allow_vendor).outcome == outcome
+    assert len(guest.report.kept_states) == (outcome == "ok")
     assert guest.version == ("1" if outcome == "ok" else "2")
 
 
@@ -116,7 +116,7 @@ def test_a_new_guest_with_the_same_vmid_has_no_recent_updates(guest: AptGuest) -
 
 def test_a_damaged_record_allows_nothing(guest: AptGuest, tmp_path: Path) -> None:
     guest.patch("2")
-    (file,) = (tmp_path / FOLDER).iterdir()
+    file = tmp_path / FOLDER / "101"
     assert file.stat().st_mode & 0o777 == 0o600
     file.write_bytes(file.read_bytes()[:-9])
     assert guest.downgrade().outcome == "refused"
@@ -158,25 +158,6 @@ def test_an_order_is_refused_if_one_of_its_updates_is_of_another_patch(guest: Ap
     guest.patch("2")
     for patch_ids, outcome in ((["op-1"], "refused"), (["op-2"], "refused"), (["op-1", "op-2"], "ok")):
         assert guest.downgrade(packages=["app", "tls"], patch_ids=patch_ids).outcome == outcome
-
-
-@pytest.mark.parametrize(
-    ("protection", "outcome"),
-    [
-        (Protection(kind="backup", ours=True), "ok"),
-        (Protection(kind="backup"), "unprotected"),
-        (Protection(kind="none", ours=True, why_not="The pool is full."), "unprotected"),
-    ],
-)
-def test_one_vendors_release_among_the_updates_needs_a_copy_that_this_job_has_made(
-    guest: AptGuest, protection: Protection, outcome: str
-) -> None:
-    guest.origin, guest.versions["tls"] = "vendor", "1"
-    guest.patch("2")
-    guest.facts["protection"] = protection
-    result = guest.downgrade(packages=["tls", "app"], allow_vendor=True)
-    assert result.outcome == outcome
-    assert f"backup. {protection.why_not or 'Nothing'}" in result.reason or outcome == "ok"
 
 
 def test_a_script_without_the_option_is_not_run(guest: AptGuest) -> None:

@@ -172,7 +172,6 @@ def test_a_service_that_does_not_start_is_listed_and_fails_no_step(patched: AptG
 def test_one_snapshot_protects_all_steps_of_a_search_for_a_day(guest: AptGuest) -> None:
     guest.origin = "vendor"
     guest.patch("2")
-    assert step(guest, "app", allow_vendor=True).outcome == "unprotected"
     names = []
     for search_id, seconds in (("s1", 0), ("s1", 60), ("s2", 60), ("s2", DAY + 60)):
         guest.play.time.now += seconds
@@ -216,8 +215,8 @@ def test_an_update_that_has_migrated_data_since_its_reinstallation_is_not_downgr
 
 
 @pytest.mark.parametrize("can_keep_state", [True, False])
-@pytest.mark.parametrize("unread_at", ["", "app", "tls", "downgrade"])
-def test_an_unattended_step_downgrades_only_with_a_kept_state_or_compared_data(
+@pytest.mark.parametrize("unread_at", ["", "downgrade"])
+def test_an_unattended_step_downgrades_only_with_a_kept_state_or_a_copy(
     patched: AptGuest, monkeypatch: pytest.MonkeyPatch, unread_at: str, can_keep_state: bool
 ) -> None:
     step(patched, "app tls")

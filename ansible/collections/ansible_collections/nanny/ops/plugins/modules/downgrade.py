@@ -13,8 +13,11 @@ version_added: 0.7.0
 description:
   - Reinstalls the package versions that a patch replaced in the last 14 days, and waits for the result. The patch must
     have run with the health check V(services), which C(careful=true) enables.
-  - Unlike a rollback, a downgrade keeps the data. A snapshot of the guest is taken first, and the guest is rolled back
-    to this snapshot if the downgrade makes its health worse.
+  - Unlike a rollback, a downgrade discards no data, but the older version can damage data that the update has
+    converted. The guest's state or a copy of its data folders is therefore kept first. The module fails if neither is
+    possible, or if data looks destroyed afterwards.
+  - If possible, a snapshot of the guest is taken first, and the guest is rolled back to this snapshot if the downgrade
+    makes its health worse.
   - The removed version is held until a newer version is available. The module warns about each security update that it
     removes.
   - An update that is already downgraded is not changed. The module fails if the failure persists after the downgrade.
