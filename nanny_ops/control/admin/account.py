@@ -75,6 +75,8 @@ def change(tx: Tx, person: Person, user_id: str, request: wire.UserChange, now: 
         ends = {"sessions_since": now} if request.disabled else {}
         user_store.change(tx, before.id, disabled=request.disabled, updated_at=now, **ends)
         audit.note(tx, "user.disable" if request.disabled else "user.enable", before.id, now, email=before.email)
+    if request.disabled:
+        left_behind.revoke_enrollment_tokens(tx, before.id, now)
     if request.name is not None and (name := users.printable(request.name)) != before.name:
         user_store.change(tx, before.id, name=name or before.name, updated_at=now)
         audit.note(tx, "user.rename", before.id, now, email=before.email)
@@ -97,11 +99,12 @@ def set_password(tx: Tx, person: Person, user_id: str, hashed: str, now: datetim
 
 
 def remove(tx: Tx, person: Person, user_id: str, now: datetime) -> User:
-    """Delete an account and revoke its tokens for automation. Raises NotFound, Forbidden, Conflict."""
+    """Delete an account and revoke its API and enrollment tokens. Raises NotFound, Forbidden, Conflict."""
     user = visible(tx, person, user_id)
     require_current_rights(tx, person)
     spare_admins(tx, person, user, "remove")
     token_store.revoke_owned(tx, user.id, now)
+    left_behind.revoke_enrollment_tokens(tx, user.id, now)
     team_store.leave_all(tx, user.id)
     user_store.remove(tx, user.id)
     audit.note(tx, "user.remove", user.id, now, email=user.email)

@@ -1,14 +1,15 @@
 """What keeps working after its maker has stopped being an operator: tokens of machines, and schedules.
 
 They belong to the team, and ending them unasked would stop agents and patching. They are named, and ended on request.
+Only the enrollment tokens of a disabled or deleted account are revoked at once, since no agent depends on them.
 """
 
 from dataclasses import replace
 from datetime import datetime
 
-from nanny_ops.control.accounts import tokens
+from nanny_ops.control.accounts import audit, tokens
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import token_store
+from nanny_ops.control.accounts.store import team_store, token_store
 from nanny_ops.control.accounts.users import operates
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
@@ -40,6 +41,20 @@ def end(tx: Tx, person: Person, user_id: str, now: datetime) -> list[LeftBehind]
 def settle(tx: Tx, person: Person, user_id: str, now: datetime, *, ends: bool) -> list[LeftBehind]:
     """Return what an account has left, and end it if that was asked for."""
     return end(tx, person, user_id, now) if ends else find(tx, person, now, user_id)
+
+
+def enrollment_tokens(tx: Tx, user_id: str, now: datetime) -> list[token_store.Token]:
+    """Return the usable enrollment tokens that an account has made in any team."""
+    found = [token for team_id in team_store.names(tx) for token in token_store.of_machines(tx, team_id, now)]
+    own = [token for token in found if token.created_by == user_id and token.kind != "agent"]
+    return [token for token in own if tokens.condition(token, now) == "usable"]
+
+
+def revoke_enrollment_tokens(tx: Tx, user_id: str, now: datetime) -> None:
+    """Revoke the tokens with which the owner of a closed account could still enroll a machine."""
+    for token in enrollment_tokens(tx, user_id, now):
+        token_store.change(tx, token.id, revoked_at=now)
+        audit.note(tx, "token.revoke", token.id, now, token.team_id, kind=token.kind, name=token.name)
 
 
 def made_in(tx: Tx, team_id: str, now: datetime) -> list[LeftBehind]:

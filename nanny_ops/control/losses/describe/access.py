@@ -109,6 +109,7 @@ def remove_user(context: Context, key: str) -> Found:
     yield Loss(code="account", text=text, names=[user.email])
     if names := loss_store.token_names(context.tx, user.id, context.now):
         yield Loss(code="tokens", text=f"That revokes its {named(names, 'API token')}.", names=names, final=True)
+    yield from _enrollment_tokens(context, user.id)
     yield from _ended_with(context, user.id, context.person.teams_as("admin"))
 
 
@@ -118,6 +119,8 @@ def change_user(context: Context, key: str) -> Found:
     if change.disabled and not user.disabled:
         text = f"The sessions of {user.email} end, and its API tokens stop working."
         yield Loss(code="sessions", text=text, asks=False, undo=command("user", "enable", email=user.email))
+    if change.disabled:
+        yield from _enrollment_tokens(context, user.id)
     if change.name and change.name != user.name:
         undo = command("user", "change", email=user.email, name=user.name)
         yield Loss(code="settings", text=f"{user.email} is no longer named {user.name}.", asks=False, undo=undo)
@@ -168,6 +171,13 @@ def _role(context: Context, user: user_store.User, team_id: str, new: object) ->
         undo = command("team", "join", team, email=user.email, role=old)
         text = f"{user.email} loses the role {old} in the team {team}."
         yield Loss(code="role", text=text, names=[user.email], asks=False, undo=undo)
+
+
+def _enrollment_tokens(context: Context, user_id: str) -> Found:
+    found = left_behind.enrollment_tokens(context.tx, user_id, context.now)
+    if names := [token.name for token in found if token.team_id in context.person.teams_as("admin")]:
+        text = f"That revokes its {named(names, 'enrollment token')}; enrolled agents keep working."
+        yield Loss(code="tokens", text=text, names=names, asks=False, final=True)
 
 
 def _ended_with(context: Context, user_id: str, teams: Iterable[str]) -> Found:
