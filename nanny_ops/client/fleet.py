@@ -98,7 +98,7 @@ class FleetCalls(Calls):
         return self._fields(self._send("GET", path, query=query, repeatable=True), "points")
 
     def fleet_events(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
-        """List what has happened in the fleet, newest first; filters are kind, about and after (a seq)."""
+        """List what has happened in the fleet, newest first; filters are kind, about, guest_id and after (a seq)."""
         return list(self._every("/api/proxmox/events", filters, limit))
 
     def audit(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:

@@ -28,11 +28,11 @@ class PatchCalls(Calls):
         return self._record(wire_patch.PatchOperation, self._json(answer))
 
     def patches(self, limit: int = PAGE, **filters: str) -> list[wire_patch.PatchOperation]:
-        """List orders, newest first; filters are agent_id, status, outcome, vmid and mode."""
+        """List orders, newest first; filters are agent_id, status, outcome, guest_id, vmid and mode."""
         return [self._record(wire_patch.PatchOperation, row) for row in self._every("/api/patches", filters, limit)]
 
     def package_history(self, limit: int = PAGE, **filters: str) -> list[wire_history.PackageHistoryRow]:
-        """List the changes of packages, newest first; filters are since, until, agent_id, vmid and outcome."""
+        """List package changes, newest first; filters are since, until, agent_id, guest_id, vmid and outcome."""
         rows = self._every("/api/package-history", filters, limit)
         return [self._record(wire_history.PackageHistoryRow, row) for row in rows]
 

@@ -6,12 +6,13 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import KINDS, subject
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.replay import REPLAY, MissedEvent, Replay
 from nanny_ops.protocol.agents.realtime import Gap
 
 
 def page(
-    tx: Tx, person: Person, limit: int, offset: int, kind: str, about: str, behind: int
+    tx: Tx, person: Person, limit: int, offset: int, kind: str, about: str, behind: int, guest_id: str = ""
 ) -> tuple[list[dict[str, Any]], int]:
     """Return a page of the events of a user's teams, newest first, and the total.
 
@@ -19,7 +20,11 @@ def page(
     """
     subjects = [subject(team) for team in person.teams]
     kinds = [item for item in KINDS if item == kind or item.startswith(f"{kind}.")]
-    found, total = event_store.page(tx, subjects, limit, offset, kinds=kinds, about=about, behind=behind)
+    guest = proxmox_store.guest(tx, guest_id, person.teams) if guest_id else None
+    if guest_id and guest is None:
+        return [], 0
+    only = [event_store.of_guest(guest)] if guest else []
+    found, total = event_store.page(tx, subjects, limit, offset, kinds=kinds, about=about, behind=behind, only=only)
     return [{"seq": event.seq, **event.payload["record"]} for event in found], total
 
 

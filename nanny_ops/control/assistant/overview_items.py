@@ -32,7 +32,7 @@ def _narrowed(view: FleetView, fleet: Overview, selected: Sequence[Target]) -> O
     storages = [storage for storage in view.storages if (storage.scope, storage.node) in hosts]
     storage_ids, storage_names = {storage.id for storage in storages}, {storage.ref for storage in storages}
     scopes = {target.scope for target in selected}
-    task_owners = {(target.cluster, str(target.vmid or target.node)) for target in selected}
+    task_owners = {(target.scope, str(target.vmid or target.node)) for target in selected}
     maintenance_ids = _maintenances_of(view, agent_ids)
     return replace(
         fleet,
@@ -42,7 +42,7 @@ def _narrowed(view: FleetView, fleet: Overview, selected: Sequence[Target]) -> O
         failed_tasks=[
             task
             for task in fleet.failed_tasks
-            if any((task["cluster_name"] or "", task[key]) in task_owners for key in ("about", "node"))
+            if any((task["cluster"] or task["agent_id"], task[key]) in task_owners for key in ("about", "node"))
         ],
         hosts={key: host for key, host in fleet.hosts.items() if key in ids},
         maintenances=[row for row in fleet.maintenances if row.order.id in maintenance_ids],

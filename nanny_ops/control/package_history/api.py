@@ -32,10 +32,17 @@ async def _read_filter(
     agent_id: Word = "",
     vmid: Word = "",
     outcome: Outcome | None = None,
+    guest_id: Annotated[str, Query(max_length=64, description="Only those of the guest with this id.")] = "",
 ) -> HistoryFilter:
     start, end = period.parse(since, until, control.clock())
     return HistoryFilter(
-        teams=person.teams, since=start, until=end, agent_id=agent_id, vmid=parse_vmid(vmid), outcome=outcome or ""
+        teams=person.teams,
+        since=start,
+        until=end,
+        agent_id=agent_id,
+        vmid=parse_vmid(vmid),
+        target_id=guest_id,
+        outcome=outcome or "",
     )
 
 

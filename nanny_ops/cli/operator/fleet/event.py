@@ -45,7 +45,7 @@ def list_events(
 ) -> None:
     """List events, oldest first; --watch follows new ones."""
     with connect() as client:
-        about = _object(client, about)
+        subject = _subject(client, about)
 
         @cache
         def guests() -> dict[tuple[str, str], str]:
@@ -55,7 +55,7 @@ def list_events(
             }
 
         def fetch(after: int) -> list[dict[str, Any]]:
-            return client.fleet_events(MAX_EVENTS if after else limit, kind=kind, about=about, after=str(after))
+            return client.fleet_events(MAX_EVENTS if after else limit, kind=kind, after=str(after), **subject)
 
         def draw(rows: list[dict[str, Any]]) -> None:
             show(rows if as_json else [_row(row, guests) for row in rows], COLUMNS, as_json=as_json)
@@ -87,19 +87,19 @@ def format_detail(detail: dict[str, Any]) -> str:
     return ", ".join(words)
 
 
-def _object(client: Client, name: str) -> str:
-    """Return a guest or node as events name it. Raises NotFound, Conflict."""
+def _subject(client: Client, name: str) -> dict[str, str]:
+    """Return the filter for the events of a guest, node or other object. Raises NotFound, Conflict."""
     if not name or "/" in name:
-        return name
+        return {"about": name}
     if any(node["name"] == name for node in client.inventory("nodes", ALL)):
-        return f"node/{name}"
+        return {"about": f"node/{name}"}
     try:
         guest = pick(client.inventory("guests", ALL), name, GUEST_NAMES, "guest")
     except NotFound:
         raise NotFound(
             f"There is no guest or node '{name}'; write other objects as --json shows them: lxc/101."
         ) from None
-    return f"{guest['kind']}/{guest['vmid']}"
+    return {"guest_id": guest["id"]}
 
 
 def _row(row: dict[str, Any], guests: Callable[[], dict[tuple[str, str], str]]) -> dict[str, Any]:

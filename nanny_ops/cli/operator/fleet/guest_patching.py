@@ -18,7 +18,7 @@ def fields(client: Client, guest: Mapping[str, Any]) -> dict[str, Any]:
     status = next((row for row in client.upkeep(ALL) if row["guest_id"] == guest["id"]), {})
     applications = msgspec.convert(status.get("applications", []), list[ApplicationStatus])
     found = {"applications": [item.describe() for item in applications], "note": status.get("why")}
-    if patches := client.patches(1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode="apply"):
+    if patches := client.patches(1, guest_id=guest["id"], mode="apply"):
         last = patches[0]
         state = in_words(last.outcome or last.status)
         undone = ", undone since" if last.id in status.get("undone_patches", ()) else ""

@@ -14,7 +14,7 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.list_follower import Every, Watched, follow
-from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, pick, to_vmid
+from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, guest_filter, pick
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, moment, show
 from nanny_ops.client import Client
 from nanny_ops.client.fleet import InventoryNoun
@@ -253,10 +253,11 @@ def list_tasks(
     every: Every = 5.0,
 ) -> None:
     """List the failed Proxmox VE tasks, newest first."""
+    filters = {"cluster": in_cluster, "node": on_node, "kind": kind, "about": about}
     if about:
         with connect() as client, suppress(NotFound):  # a task may also be about a storage or a service
-            about = to_vmid(client, about)
-    filters = {"cluster": in_cluster, "node": on_node, "kind": kind, "about": about}
+            if guest_id := guest_filter(client, about, is_narrowed=bool(in_cluster or on_node)).get("guest_id"):
+                filters |= {"about": "", "guest_id": guest_id}
     _list("tasks", TASKS, filters, as_json=as_json, limit=limit, watch=watch, every=every)
 
 

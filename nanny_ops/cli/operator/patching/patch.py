@@ -13,7 +13,7 @@ from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, Places, find_agent, pick, to_vmid
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, Places, find_agent, guest_filter, pick
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, is_window, printable, show, show_one
 from nanny_ops.client import Client
@@ -55,14 +55,10 @@ def _newest_of_guest(typed: str) -> str:
                 guest = pick(guests, typed, GUEST_NAMES, "guest")
                 # A check of every few hours would hide the patch, and so would the steps of its bisection.
                 for mode in ("apply", ""):
-                    found = client.patches(
-                        _MAX_STEPS + 1, vmid=str(guest["vmid"]), agent_id=guest["agent_id"], mode=mode
-                    )
+                    found = client.patches(_MAX_STEPS + 1, guest_id=guest["id"], mode=mode)
                     if patches := [one for one in found if not (one.downgrade and one.downgrade.is_search_step)]:
                         return patches[0].id
-                raise NotFound(
-                    Advice.of(f"{guest['name']} has no patch task on its node; ", Action.LIST_PATCHES(), " shows all.")
-                )
+                raise NotFound(Advice.of(f"{guest['name']} has no patch task; ", Action.LIST_PATCHES(), " shows all."))
     return str(prefix_callback("patches")(typed))
 
 
@@ -95,7 +91,7 @@ def list_patches(
         raise SettingsError("--status and --mode select tasks; leave them out with --packages, or use --outcome.")
     with connect() as client:
         agent_id = find_agent(client, agent)["agent_id"] if agent else ""
-        filters = {"agent_id": agent_id, "outcome": outcome, "vmid": to_vmid(client, guest)}
+        filters = {"agent_id": agent_id, "outcome": outcome, **guest_filter(client, guest, is_narrowed=bool(agent))}
         if output:
             package_history.write(output, client.package_history_export(since=since, until=until, **filters))
             return

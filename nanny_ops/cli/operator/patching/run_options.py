@@ -15,8 +15,8 @@ from nanny_ops.cli.operator.support import repetition, shared_options
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration, parse_duration
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
 from nanny_ops.cli.operator.support.short_id import prefix_callback
-from nanny_ops.cli.operator.support.target import vmids_of
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.patch_order import DECLARED, Conffiles, Protect, Rollback, UntestedRule
@@ -38,6 +38,8 @@ NO_PROBE = "none"
 #: The flags that their declarations in ``PatchOptions`` add, with their help.
 FLAGS = {name: option.help for name, option in DECLARED.items() if option.help}
 T = TypeVar("T")
+#: Marks the id of a guest among names, which cannot contain a colon.
+_BY_ID = "id:"
 
 
 def _option(text: str, panel: str, *names: str, **more: Any) -> Any:
@@ -56,14 +58,15 @@ def _with_flags(options: type[T]) -> type[T]:
 
 
 def _of_one_form(context: typer.Context, guests: Words) -> Words:
-    """Return only names, or only numbers: a selection with both would take the guests that match both."""
+    """Return only names, or only numbers and ids: a selection with both would take the guests that match both."""
     numbers, names = patch_choice.numbers_and_names(guests)
     if context.resilient_parsing or not (numbers and names):
         return guests
     if any(re.search(r"[*?\[]", name) for name in names):
         raise SettingsError("--guest cannot mix a pattern with VMIDs; give the names of those guests.")
     with connect() as client:
-        return [*numbers, *map(str, vmids_of(client, "", names))]
+        known = client.inventory("guests", ALL)
+    return [*numbers, *(_BY_ID + pick(known, name, GUEST_NAMES, "guest")["id"] for name in names)]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -279,7 +282,10 @@ def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
         holder = terms[part] if (part := _part(option)) else terms
         if option in _GUEST_OPTIONS:
             numbers, names = patch_choice.numbers_and_names(value)
-            holder |= patch_choice.numbers(numbers) | ({"names": names} if names else {})
+            holder |= patch_choice.numbers(numbers)
+            for name in names:
+                field = "guest_ids" if name.startswith(_BY_ID) else "names"
+                holder.setdefault(field, []).append(name.removeprefix(_BY_ID))
         elif option in {"pre_hook", "post_hook"}:
             holder.setdefault("hooks", []).extend(
                 patch_choice.hook(option.removesuffix("_hook"), text) for text in value

@@ -135,9 +135,15 @@ def _name_of_guest(client: Client, guest_id: str) -> str:
         return ""
 
 
-def to_vmid(client: Client, name: str) -> str:
-    """Return the number of the guest with this name; a number is kept, since its guest may be gone. Raises as pick."""
-    return name if is_vmid(name) else str(pick(client.inventory("guests", 100_000), name, GUEST_NAMES, "guest")["vmid"])
+def guest_filter(client: Client, name: str, *, is_narrowed: bool = False) -> dict[str, str]:
+    """Return the filter of a list for one guest: its id, since each cluster has its own VMIDs. Raises as :func:`pick`.
+
+    A number stays a ``vmid`` if its guest is gone, or if another filter ``is_narrowed`` to a node or cluster.
+    """
+    guests = client.inventory("guests", ALL) if name else []
+    if is_vmid(name) and (is_narrowed or all(str(guest["vmid"]) != name for guest in guests)):
+        return {"vmid": name}
+    return {"guest_id": pick(guests, name, GUEST_NAMES, "guest")["id"]}
 
 
 def pick(known: list[dict[str, Any]], name: str, names: Sequence[str], item: str) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.support.hints import command_hint
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, is_vmid, pick, suggestion
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.errors import NotFound, SettingsError
 from nanny_ops.protocol.action import Action, Advice
 
 HOST_HELP = "TARGET is a host, even if a guest has that name."
@@ -83,22 +83,9 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
 
 def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
     """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
-    if agent:
-        return find_agent(client, agent)["agent_id"], guest if is_vmid(guest) else str(
-            vmids_of(client, agent, [guest])[0]
-        )
-    found = pick(client.inventory("guests", ALL), guest, GUEST_NAMES, "guest")
+    agent_id = find_agent(client, agent)["agent_id"] if agent else ""
+    if agent and is_vmid(guest):
+        return agent_id, guest
+    known = [row for row in client.inventory("guests", ALL) if agent_id in ("", row["agent_id"])]
+    found = pick(known, guest, GUEST_NAMES, "guest")
     return found["agent_id"], f"{found['kind']}-{found['vmid']}"
-
-
-def vmids_of(client: Client, agent: str, guests: list[str]) -> list[int]:
-    """Return the numbers of guests; with an agent, of those on its node. Raises NotFound, Conflict."""
-    known = client.inventory("guests", ALL)
-    if agent:
-        agent_id = find_agent(client, agent)["agent_id"]
-        known = [guest for guest in known if guest["agent_id"] == agent_id]
-    vmids = [pick(known, guest, GUEST_NAMES, "guest")["vmid"] for guest in guests]
-    for vmid in vmids:
-        if sum(guest["vmid"] == vmid for guest in known) > 1:
-            raise Conflict(f"Several clusters have a guest {vmid}; select it by its number and --cluster.")
-    return vmids

@@ -36,11 +36,12 @@ async def list_events(
     kind: Annotated[str, Query(max_length=64, description="guest.started, or guest for all guest events")] = "",
     about: Annotated[str, Query(max_length=255, description="An object such as lxc/101 or node/pve1")] = "",
     after: Annotated[int, Query(ge=0, le=2**62, description="Only events after this seq")] = 0,
+    guest_id: Annotated[str, Query(max_length=64, description="Only those of the guest with this id.")] = "",
 ) -> Listed[dict[str, Any]]:
     """List events, newest first; ``seq`` gives their order and the position from which the stream resumes."""
     check_choice("kind", kind, [*sorted({kind.partition(".")[0] for kind in KINDS}), *KINDS])
     found, total = await control.database.read(
-        lambda tx: activity_event.page(tx, person, page.limit, page.offset, kind, about, after)
+        lambda tx: activity_event.page(tx, person, page.limit, page.offset, kind, about, after, guest_id)
     )
     return page.of(found, total)
 

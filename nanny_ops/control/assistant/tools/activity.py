@@ -151,7 +151,8 @@ def failed_tasks(view: FleetView, args: Tasks) -> ToolResult:
 def recent_events(view: FleetView, args: PeriodFilter) -> ToolResult:
     """List what has changed: guests started, stopped, moved or resized, nodes offline, tasks ended."""
     targets, start = args.machines(view), args.start(view)
-    places = {(target.cluster or target.node, target.key) for target in targets}
+    # The names of clusters and nodes are not unique, so they identify only what an event gives no id for.
+    places = {(place, target.key) for target in targets for place in (target.id, target.scope, target.node)}
     is_whole_fleet = len(targets) == len(Filter().matching(view))
     subjects = [fleet_events.subject(team) for team in view.person.teams]
     found, _ = event_store.page(
@@ -160,9 +161,11 @@ def recent_events(view: FleetView, args: PeriodFilter) -> ToolResult:
     found, rows = [event for event in found if event.at >= start], []
     for event in found:
         record = event.payload["record"]
-        place, detail = (
-            (record.get("cluster_name") or record.get("node"), record.get("object")),
-            record.get("detail", {}),
+        detail = record.get("detail", {})
+        guest_id = record.get("id") if record["kind"].startswith("guest.") else ""
+        place = (
+            guest_id or record.get("cluster") or detail.get("agent_id") or record.get("node"),
+            record.get("object"),
         )
         if detail.get("mode") != "dry-run" and (is_whole_fleet or place in places):
             details = ", ".join(

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Protocol
 
-from sqlalchemy import ColumnElement, Executable, bindparam, case, delete, func, insert, select, text, update
+from sqlalchemy import ColumnElement, Executable, and_, bindparam, case, delete, func, insert, select, text, update
 
 from nanny_ops.control.db.database import CHANNEL, Tx, oldest, sender_id
 from nanny_ops.control.db.tables.core import events, operations
@@ -217,13 +217,14 @@ def page(
     kinds: Collection[str] = (),
     about: str = "",
     behind: int = 0,
+    only: Collection[ColumnElement[bool]] = (),
 ) -> tuple[list[Event], int]:
     """Return a page of events of these subjects, newest first, and how many there are.
 
     ``about`` is the object that a record names; it and ``kinds`` are for events of the fleet.
     """
-    chosen = events.c.subject.in_(subjects) & (events.c.seq > behind)
-    if kinds or about:
+    chosen = and_(events.c.subject.in_(subjects), events.c.seq > behind, *only)
+    if kinds or about or only:
         chosen &= events.c.object.is_not(None)
     if kinds:
         chosen &= events.c.kind.in_(kinds)
@@ -231,11 +232,23 @@ def page(
         chosen &= events.c.object == about
     # Only the page's payloads are read; an index finds and counts the rest. Ordering by an expression keeps the
     # database from scanning all events by seq for a rare kind.
-    order = events.c.seq + 0 if kinds and not about else events.c.seq
+    order = events.c.seq + 0 if kinds and not (about or only) else events.c.seq
     newest = select(events.c.seq).where(chosen).order_by(order.desc()).limit(limit).offset(offset)
     rows = tx.connection.execute(select(*COLUMNS).where(events.c.seq.in_(newest)).order_by(events.c.seq.desc()))
     total = tx.connection.execute(select(func.count()).select_from(events).where(chosen)).scalar_one()
     return [Event(**row._mapping) for row in rows], total
+
+
+def of_guest(guest: Any) -> ColumnElement[bool]:
+    """Return the condition for the events of a stored guest; other clusters and earlier guests share its VMID.
+
+    The events of tasks have no id of the guest, and name its cluster, or else its agent or its name.
+    """
+    key, cluster, name = (events.c.payload[("record", field)].as_string() for field in ("id", "cluster", "name"))
+    agent_id = events.c.payload[("record", "detail", "agent_id")].as_string()
+    on_its_node = (agent_id == guest.reported_by) | (agent_id.is_(None) & (name == guest.name))
+    in_its_place = ((cluster == guest.scope) | (cluster.is_(None) & on_its_node)) & (events.c.at >= guest.created_at)
+    return (events.c.object == f"{guest.kind}/{guest.vmid}") & ((key == guest.id) | ((key == "") & in_its_place))
 
 
 def last_at(tx: Tx, subject: str, kind: str, after: datetime, flag: str, *, value: bool) -> datetime | None:

@@ -139,10 +139,11 @@ async def list_tasks(
     kind: Word = "",
     about: Word = "",
     id_prefix: IdPrefix = "",
+    guest_id: Annotated[str, Query(max_length=64, description="Only those of the guest with this id.")] = "",
 ) -> Rows:
-    """List tasks that failed, newest first; ``kind`` is vzdump, qmigrate and so on, ``about`` a guest's ID."""
+    """List tasks that failed, newest first; ``kind`` is vzdump, qmigrate and so on, ``about`` a VMID."""
     now = control.clock()
-    wanted = TaskFilter(cluster=cluster, node=node, kind=kind, about=about, id_prefix=id_prefix)
+    wanted = TaskFilter(cluster=cluster, node=node, kind=kind, about=about, guest_id=guest_id, id_prefix=id_prefix)
     return await _list(control, page, lambda tx: fleet.tasks(tx, person, page.limit, page.offset, wanted, now))
 
 

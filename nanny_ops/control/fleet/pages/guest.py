@@ -122,7 +122,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
     def read(tx: Tx) -> dict[str, Any]:
         row = fleet.measured(tx, person, "guest", guest_id)
         stored = proxmox_store.guest(tx, guest_id, person.teams)
-        events, _ = activity_event.page(tx, person, 200, 0, "guest", fleet.object_of(row), 0)
+        events, _ = activity_event.page(tx, person, 8, 0, "guest", "", 0, guest_id)
         copies, _ = snapshot_store.page(tx, person.teams, Filter(guest_id=guest_id, states=EXISTING_STATES), 50, 0)
         return {
             "guest": fleet.guest(tx, person, guest_id, now),
@@ -134,7 +134,7 @@ async def show_guest(visit: AsVisit, guest_id: str, period: chart_pages.Period =
             "protections": need.to_responses(tx, copies, now),
             "proxmox_url": _proxmox_url(tx, stored),
             "awaited_agent": missing_agent.awaited(tx, stored.scope, stored.node) if stored else "",
-            "events": [found for found in events if found["id"] == guest_id][:8],
+            "events": events,
         }
 
     return visit.render("guest.html", **await visit.control.database.read(read))

@@ -4,10 +4,10 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from sqlalchemy import ColumnElement, delete, func, insert, select, update
+from sqlalchemy import ColumnElement, String, cast, delete, func, insert, select, update
 
 from nanny_ops.control.db.database import Tx, oldest
-from nanny_ops.control.db.tables.proxmox import clusters, tasks
+from nanny_ops.control.db.tables.proxmox import clusters, guests, tasks
 from nanny_ops.control.db.transaction import has_prefix
 
 
@@ -39,6 +39,7 @@ class TaskFilter:
     node: str = ""
     kind: str = ""
     about: str = ""
+    guest_id: str = ""
     id_prefix: str = ""
 
 
@@ -67,6 +68,9 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, wanted: TaskFi
     for name in ("node", "kind", "about"):
         if value := getattr(wanted, name):
             chosen &= tasks.c[name] == value
+    if wanted.guest_id:
+        is_same = (guests.c.scope == tasks.c.scope) & (cast(guests.c.vmid, String) == tasks.c.about)
+        chosen &= select(guests.c.id).where(guests.c.id == wanted.guest_id, is_same).exists()
     if wanted.id_prefix:
         chosen &= has_prefix(tasks.c.id, "task", wanted.id_prefix) | has_prefix(tasks.c.upid, "task", wanted.id_prefix)
     if wanted.cluster:

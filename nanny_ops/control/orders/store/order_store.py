@@ -235,7 +235,7 @@ def page(
     """Return a page of one kind or of all, newest first, and how many there are.
 
     Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough.
-    ``vmid`` stands for the guest that has it now.
+    ``vmid`` stands for the guest that has it now, in any cluster; ``guest`` is the id of one guest.
     """
     chosen: ColumnElement[bool] = operations.c.team_id.in_(teams)
     if kind is not None:
@@ -245,6 +245,8 @@ def page(
         chosen &= or_(*(operations.c.id.startswith(f"{prefix}{typed}", autoescape=True) for prefix in prefixes))
     if (vmid := filters.pop("vmid", None)) is not None:
         chosen &= guest_orders.of_vmid(vmid)
+    if guest_id := filters.pop("guest", ""):
+        chosen &= guest_orders.of_guest(guest_id)
     mode = filters.pop("mode", None)
     for name, value in filters.items():
         chosen &= operations.c[name] == value

@@ -53,12 +53,13 @@ class HistoryFilter:
     until: datetime
     agent_id: str = ""
     vmid: int | None = None
+    target_id: str = ""
     outcome: str = ""
 
     def condition(self) -> ColumnElement[bool]:
         """Return the filter in SQL."""
         chosen = _HISTORY.team_id.in_(self.teams) & (_HISTORY.time >= self.since) & (_HISTORY.time < self.until)
-        for name in ("agent_id", "vmid", "outcome"):
+        for name in ("agent_id", "vmid", "target_id", "outcome"):
             if (value := getattr(self, name)) not in ("", None):
                 chosen &= _HISTORY[name] == value
         return chosen

@@ -74,9 +74,10 @@ async def list_patches(
     filters: Filters,
     vmid: Annotated[str | None, Query(max_length=64)] = None,
     mode: Mode | None = None,
+    guest_id: Annotated[str, Query(max_length=64, description="Only those of the guest with this id.")] = "",
 ) -> Listed[PatchOperation]:
     """List tasks, newest first; all filters must match."""
-    more = {"vmid": parse_vmid(vmid), "mode": mode}
+    more = {"vmid": parse_vmid(vmid), "mode": mode, "guest": guest_id or None}
     given = {**filters, **{name: value for name, value in more.items() if value is not None}}
     return cast("Listed[PatchOperation]", await list_orders(control, person, "patch", paging, given))
 

@@ -90,7 +90,7 @@ def test_a_plan_without_targets_names_the_tag(run: Run) -> None:
 
 
 def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
-    started = [fleet_events.Change("guest.started", f"lxc/{vmid}", "") for vmid in (100, 101)]
+    started = [fleet_events.Change("guest.started", f"lxc/{vmid}", f"guest-{vmid}") for vmid in (100, 101)]
     fleet.app.state.control.database.write_now(
         lambda tx: fleet_events.emit(tx, fleet_events.Place(TEAM, "", None, ""), started, from_micros(1))
     )

@@ -216,7 +216,7 @@ def test_the_manual_names_the_parameters_of_the_export() -> None:
     parameters = app.openapi()["paths"]["/api/package-history/export"]["get"]["parameters"]
     manual = (Path(__file__).parents[4] / "docs/audit.md").read_text()
     assert {one["name"]: f"`{one['name']}`" in manual for one in parameters if one["in"] == "query"} == dict.fromkeys(
-        ("since", "until", "agent_id", "vmid", "outcome"), True
+        ("since", "until", "agent_id", "guest_id", "vmid", "outcome"), True
     )
 
 
