@@ -9,6 +9,10 @@ from nanny_ops.protocol.user import LeftBehind, Role
 
 TeamName = Annotated[str, MinLen(1), MaxLen(64)]
 
+#: Response headers of a request that named no team of several: the team that it applies to, and those that it leaves
+#: out. Both are percent-encoded.
+DEFAULT_TEAM_HEADER, LEFT_OUT_HEADER = "Nanny-Default-Team", "Nanny-Teams-Left-Out"
+
 
 @dataclass(frozen=True, kw_only=True)
 class TeamRequest:

@@ -1,6 +1,6 @@
 """Principals: users, tokens and agents, with their rights."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal
 
@@ -44,6 +44,8 @@ class Person:
     chosen: str = ""
     #: Whether this is a session that began with a password, of an account without a second factor.
     by_password_alone: bool = False
+    #: Receives the names of the default team and of the teams that are left out, when :meth:`team_for` has chosen.
+    on_default: Callable[[str, list[str]], None] | None = field(default=None, compare=False, repr=False)
 
     @property
     def teams(self) -> Collection[str]:
@@ -94,16 +96,18 @@ class Person:
             team_id = self.team_named(named)
             self.require(team_id, role, scope)
             return team_id
-        found = self.teams_for(role, scope)
-        found = [team_id for team_id in found if team_id in self.home] or found
+        possible = {team_id: self.team_names.get(team_id, team_id) for team_id in self.teams_for(role, scope)}
+        found = [team_id for team_id in possible if team_id in self.home] or list(possible)
         if len(found) > 1:
-            names = sorted(self.team_names.get(team_id, team_id) for team_id in found)
+            names = sorted(possible[team_id] for team_id in found)
             raise ValidationFailed(
                 f"You are in several teams; name one of {', '.join(names)}: with 'nanny-ops --team "
                 f"{names[0]} ...' or NANNY_TEAM, or in a request with 'team_id' or the header {TEAM_HEADER}.",
                 field="team_id",
                 teams=names,
             )
+        if len(possible) > 1 and self.on_default:
+            self.on_default(possible.pop(found[0]), sorted(possible.values()))
         return found[0]
 
     def granted_team(self, role: Role, scope: Scope, named: str) -> str:

@@ -114,7 +114,9 @@ async def accept_cve(visit: AsVisit) -> Response:
     """Accept a CVE until a day."""
     sent = await visit.request.form()
     values = {name: str(sent.get(name, "")).strip() for name in ("cve", "reason", "until", "target_id")}
-    added = await cve_api.create_cve_acceptance(parse(cve_api.NewCveAcceptance, values), visit.person, visit.control)
+    team = "" if values["target_id"] else str(sent.get("team_id", ""))
+    person = visit.person.within(team) if team else visit.person
+    added = await cve_api.create_cve_acceptance(parse(cve_api.NewCveAcceptance, values), person, visit.control)
     return visit.back(f"{added.cve} is accepted until {added.until[:10]}. {added.hint}".strip())
 
 

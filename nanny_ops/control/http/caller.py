@@ -1,8 +1,10 @@
 """Who has sent a request: the dependencies that authenticate it."""
 
+from dataclasses import replace
 from typing import Annotated
+from urllib.parse import quote
 
-from fastapi import Depends, Request
+from fastapi import Depends, Request, Response
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.keyring import Claims
@@ -11,6 +13,11 @@ from nanny_ops.control.db.audit_actor import CALLER
 from nanny_ops.control.http import browser
 from nanny_ops.control.http.services import services_of
 from nanny_ops.errors import Forbidden, NannyError, TokenMalformed, TokenMissing
+from nanny_ops.protocol.team import DEFAULT_TEAM_HEADER, LEFT_OUT_HEADER
+from nanny_ops.protocol.text.plural import first_of
+
+#: Teams that a header names; proxies limit the size of headers.
+MAX_LEFT_OUT = 10
 
 
 def peer_of(request: Request) -> str:
@@ -88,6 +95,16 @@ async def person(request: Request) -> Person:
     return only_person(await principal(request))
 
 
+async def _informed_person(found: Annotated[Person, Depends(person)], response: Response) -> Person:
+    """Return the calling user, whom the response tells if their request applies to only one of their teams."""
+
+    def tell(team: str, left_out: list[str]) -> None:
+        response.headers[DEFAULT_TEAM_HEADER] = quote(team)
+        response.headers[LEFT_OUT_HEADER] = quote(first_of(left_out, MAX_LEFT_OUT), safe=" ,")
+
+    return replace(found, on_default=tell) if len(found.roles) > 1 else found
+
+
 async def reader(request: Request) -> Person:
     """Return the calling user, for a request that needs only the scope ``read`` whatever its method."""
     return only_person((await _identify(request, "GET"))[0])
@@ -125,7 +142,7 @@ async def _peer(request: Request) -> str:
     return peer_of(request)
 
 
-AsPerson = Annotated[Person, Depends(person)]
+AsPerson = Annotated[Person, Depends(_informed_person)]
 AsAgent = Annotated[HostAgent, Depends(host_agent)]
 AsAnyone = Annotated[Principal, Depends(principal)]
 AsSession = Annotated[tuple[Principal, Claims], Depends(session)]

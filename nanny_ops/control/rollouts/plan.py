@@ -195,7 +195,7 @@ def _no_target(
     tx: Tx, team_id: str, request: RolloutRequest, skipped: Sequence[Skipped], now: datetime
 ) -> ValidationFailed:
     """Return the error for an empty plan; its details have the warnings, and the first target that is left out."""
-    details: dict[str, Any] = {"field": "select"}
+    details: dict[str, Any] = {"field": "select", "targets": 0}
     if warnings := selection_warning.find(tx, team_id, request.select, request.exclude):
         details["warnings"] = list(warnings)
     actions = [Action.LIST_GUESTS()]

@@ -222,7 +222,9 @@ def add(
         show_one(asdict(created), as_json=True)
     else:
         typer.echo(created.id)
-        where = f"on {agent or guest}" if agent or guest else f"on all with the tag {tag}" if tag else "everywhere"
+        where = (
+            f"on {agent or guest}" if agent or guest else f"on all with the tag {tag}" if tag else "in the whole team"
+        )
         end = f"until {moment(created.expires_at)} UTC" if created.expires_at else "until 'nanny-ops hold remove'"
         print(printable(f"{created.package} stays at its version {where}, {end}."), file=sys.stderr)
         if created.pin_pending:

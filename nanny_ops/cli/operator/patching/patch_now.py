@@ -1,14 +1,19 @@
 """``nanny-ops patch``: start a patch run now, after showing what will happen.
 
 The request has only what was typed, and the control plane adds the safeguards. A run of named targets is followed step
-by step, and its worst target decides the exit code. For any other run, the report decides.
+by step, and its worst target decides the exit code. For any other run, the report decides. Each team gets a run of its
+own, and the highest exit code applies.
 """
 
+import dataclasses
+import json
 import shlex
 import uuid
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Annotated, Any
 
 import typer
@@ -17,10 +22,12 @@ from nanny_ops.cli.operator.patching import (
     exclusion_prompt,
     patch_choice,
     patch_result,
+    patch_teams,
     patch_wait,
     rollout_view,
     run_options,
 )
+from nanny_ops.cli.operator.patching.patch_teams import TeamRun
 from nanny_ops.cli.operator.patching.run_options import ROLLOUT, SAFETY, TARGETS
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
@@ -30,7 +37,7 @@ from nanny_ops.cli.operator.support.report_view import show_report
 from nanny_ops.cli.operator.support.target import HOST_HELP, NO_WAIT_HELP, Target, Yes, find_target
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, show, show_one, warn
+from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
 from nanny_ops.protocol.logic import plan_words
@@ -47,7 +54,8 @@ RESULT = "Result"
 #: The fields of a run that nobody watches; each implies ``--careful``.
 UNATTENDED = frozenset({"rings", "approvers", "window", "until"})
 #: The fields that a dry run keeps: it starts at once, and reboots nothing.
-OF_DRY_RUN = ("name", "select", "exclude", "all")
+OF_DRY_RUN = ("name", "team_id", "select", "exclude", "all")
+GUEST_FIELDS = frozenset({"names", "vmids", "ranges", "guest_ids"})
 Names = Annotated[list[str] | None, typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")]
 Careful = Annotated[bool, typer.Option("--careful", help="Run as a schedule does: second health check and report.")]
 Preview = Annotated[bool, typer.Option("--preview", help="Only show the plan; start nothing.")]
@@ -81,6 +89,8 @@ class _Manner:
     no_wait: bool
     as_json: bool
     fail_on: str
+    #: What ``--json`` prints at the end, since the results of several teams make one list.
+    results: list[dict[str, Any]] = dataclasses.field(default_factory=list)
 
 
 @run_options.with_options
@@ -122,17 +132,35 @@ def now(
         named = [find_target(client, name, host=host, ctx=ctx) for name in names]
         targets = list({target.label: target for target in named}.values())
         guest_as_package.check(client, request["policy"].get("exclude", ()), is_selection=not names, is_quiet=quiet)
-        request |= _named(targets, request, is_watched=is_watched) if targets else {"name": _title(request)}
+        request |= _named(targets, request, is_watched=is_watched) if targets else {}
         request |= {"careful": True} | ({"by_hand": True} if is_watched else {})
         request["policy"] |= {"ignore_exclusion": True} if ignore_exclusion else {}
         request["policy"] |= {"emergency": emergency} if emergency else {}
         if not (targets or quiet):
             patch_choice.explain(request["select"], request["policy"], installs=not dry_run)
-        if preview:
-            rollout_view.show_plan(client.plan_rollout(_as_dry_run(request) if dry_run else request), as_json=as_json)
-            return
-        start = _look if dry_run else _patch if is_watched else _patch_unattended
-        raise typer.Exit(start(client, targets, request, manner))
+        runs = _divide(client, request, targets, is_watched=is_watched)
+        start = (
+            partial(_preview, dry_run=dry_run)
+            if preview
+            else _look
+            if dry_run
+            else _patch
+            if is_watched
+            else _patch_unattended
+        )
+        code = start(client, runs, manner)
+    if manner.results:
+        is_list = len(manner.results) > 1 or (dry_run and not (preview or targets or (no_wait and not fail_on)))
+        typer.echo(json.dumps(manner.results if is_list else manner.results[0], indent=2))
+    raise typer.Exit(code)
+
+
+def _divide(client: Client, request: dict[str, Any], targets: list[Target], *, is_watched: bool) -> list[TeamRun]:
+    """Return the run of each team, under a name that mentions only the guests of that team."""
+    runs = patch_teams.divide(client, request, targets)
+    for run in runs:
+        run.request |= _named(run.targets, request, is_watched=is_watched) if targets else {"name": _title(run.request)}
+    return runs
 
 
 def _check_targets(names: list[str], request: dict[str, Any], *, host: bool) -> None:
@@ -173,7 +201,7 @@ def _title(request: dict[str, Any]) -> str:
     """Return the name of a run of a selection, such as ``tag web, db`` or ``CVE-2024-3094 on all guests``."""
     parts = []
     for field, value in request["select"].items():
-        noun = {"os": "os", "updates": "updates", "names": "guest", "vmids": "guest", "ranges": "guest"}.get(field)
+        noun = field if field in {"os", "updates"} else "guest" if field in GUEST_FIELDS else ""
         parts.append(f"{noun or field[:-1]} {value if isinstance(value, str) else ', '.join(map(str, value))}")
     cves = ", ".join(request["policy"].get("cves", ())).upper()
     return " on ".join(filter(None, (cves, "; ".join(parts) or "all guests")))[:128]
@@ -198,63 +226,100 @@ def _as_dry_run(request: dict[str, Any]) -> dict[str, Any]:
     return kept | {"policy": request["policy"] | {"mode": "dry-run"}, "by_hand": True}
 
 
-def _look(client: Client, targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
+def _preview(client: Client, runs: list[TeamRun], manner: _Manner, *, dry_run: bool) -> int:
+    """Print the plans, and return the exit code."""
+
+    def show(run: TeamRun) -> None:
+        plan = _plan_as_agreed(client, _as_dry_run(run.request) if dry_run else run.request)
+        run.print_heading()
+        if manner.as_json:
+            warn(*plan.unmatched)
+            manner.results.append(asdict(plan))
+        else:
+            rollout_view.show_plan(plan, as_json=False)
+
+    return exit_codes.FAILED if patch_teams.for_each(runs, show, quiet=manner.quiet)[1] else exit_codes.DONE
+
+
+def _look(client: Client, runs: list[TeamRun], manner: _Manner) -> int:
     """Make a dry run in place of the requested patch, and return the exit code."""
-    if targets:
-        _plan(client, _as_dry_run(request), len(targets))
-    if (rollout := _start(client, _as_dry_run(request), manner)) is None:
-        return exit_codes.DONE
-    _, ended = _follow(client, rollout, DOING | {"patch": CHECKING}, quiet=manner.quiet)
-    if manner.as_json or manner.quiet:
-        return _report(client, targets, ended, manner, request["policy"])
-    lines = exclusion_prompt.describe([target.guest for target in targets])
-    if lines:
-        request["policy"]["ignore_exclusion"] = True
-    plan = None  # a dry run also lists suspects, and only the plan of the patch shows which it would leave
-    with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused
-        plan = client.plan_rollout(request)
-        lines += [*plan_words.left_updates(plan), *_how_to_install(plan)]
-    code = _report(client, targets, ended, manner, request["policy"], plan)
-    if targets:
-        print_lines(lines, err=True)
-    return code
+    for run in runs:
+        if run.targets:
+            _plan(client, _as_dry_run(run.request), len(run.targets))
+
+    def finish(run: TeamRun, rollout: Rollout) -> int:
+        targets, request = run.targets, run.request
+        _, ended = _follow(client, rollout, DOING | {"patch": CHECKING}, quiet=manner.quiet)
+        if manner.as_json or manner.quiet:
+            return _report(client, targets, ended, manner, request["policy"])
+        lines = exclusion_prompt.describe([target.guest for target in targets])
+        if lines:
+            request["policy"]["ignore_exclusion"] = True
+        plan = None  # a dry run also lists suspects, and only the plan of the patch shows which it would leave
+        with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused
+            plan = client.plan_rollout(request)
+            lines += [*plan_words.left_updates(plan), *_how_to_install(plan)]
+        code = _report(client, targets, ended, manner, request["policy"], plan)
+        if targets:
+            print_lines(lines, err=True)
+        return code
+
+    return _start(client, runs, manner, finish, dry_run=True)
 
 
-def _patch(client: Client, targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
+def _patch(client: Client, runs: list[TeamRun], manner: _Manner) -> int:
     """Patch while somebody watches, and return the exit code."""
-    policy, guests = request["policy"], [target.guest for target in targets]
-    policy |= exclusion_prompt.for_patch(guests, ignores="ignore_exclusion" in policy, may_ask=not manner.yes)
-    plan = _unrefused(_plan(client, request, len(targets)))
-    if not manner.quiet:
-        _describe(plan, targets[0], asks=not manner.yes)
-    _confirm(f"Patch {plan_words.join(target.label for target in targets)} now?", yes=manner.yes)
-    if (rollout := _start(client, request, manner)) is None:
-        return exit_codes.DONE
-    rollout, ended = _follow(client, rollout, DOING, quiet=manner.quiet)
-    code = _report(client, targets, ended, manner, policy)
-    if not manner.as_json and (code or not manner.quiet):
-        print_lines(_repairs(plan, ended, accepts_loss="accept_loss" in request))
-    if rollout.needs_attention and not code:
-        print_lines([f"Something needs attention; see 'nanny-ops report {shortened(rollout.id)}'."], err=True)
-        return patch_wait.WARNED
-    return code
+    plans = {}
+    for run in runs:
+        policy, guests = run.request["policy"], [target.guest for target in run.targets]
+        policy |= exclusion_prompt.for_patch(guests, ignores="ignore_exclusion" in policy, may_ask=not manner.yes)
+        plans[run.team] = _unrefused(_plan(client, run.request, len(run.targets)))
+        if not manner.quiet:
+            run.print_heading()
+            _describe(plans[run.team], run.targets[0], asks=not manner.yes)
+    _confirm(f"Patch {plan_words.join(target.label for run in runs for target in run.targets)} now?", yes=manner.yes)
+
+    def finish(run: TeamRun, rollout: Rollout) -> int:
+        rollout, ended = _follow(client, rollout, DOING, quiet=manner.quiet)
+        code = _report(client, run.targets, ended, manner, run.request["policy"])
+        if not manner.as_json and (code or not manner.quiet):
+            print_lines(_repairs(plans[run.team], ended, accepts_loss="accept_loss" in run.request))
+        if rollout.needs_attention and not code:
+            print_lines([f"Something needs attention; see 'nanny-ops report {shortened(rollout.id)}'."], err=True)
+            return patch_wait.WARNED
+        return code
+
+    return _start(client, runs, manner, finish)
 
 
-def _patch_unattended(client: Client, _targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
-    """Patch as a schedule does, print the report, and return the exit code."""
-    if (plan := _plan_unless_closed(client, request, quiet=manner.quiet)) is None:
+def _patch_unattended(client: Client, runs: list[TeamRun], manner: _Manner) -> int:
+    """Patch as a schedule does, print the reports, and return the exit code."""
+
+    def describe(run: TeamRun) -> None:
+        plan = _unrefused(_plan_as_agreed(client, run.request))
+        if plan.unmatched or not manner.quiet:
+            run.print_heading()
+        warn(*plan.unmatched)  # also if quiet: a misspelt tag leaves guests unpatched, and no report names them
+        if not manner.quiet:
+            lines = [*plan_words.brief(plan), *plan_words.planned_snapshots(plan)]
+            print_lines(lines, err=True)
+            warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
+
+    try:
+        runs, has_failed = patch_teams.for_each(runs, describe, quiet=manner.quiet)
+    except ValidationFailed as error:
+        if patch_teams.why_empty(error) != "window":  # closed windows are no failure
+            raise
+        print_lines([] if manner.quiet else [error.message], err=True)
         return exit_codes.DONE
-    warn(*plan.unmatched)  # also if quiet: a misspelt tag leaves guests unpatched, and no report names them
-    if not manner.quiet:
-        lines = [*plan_words.brief(plan), *plan_words.planned_snapshots(plan)]
-        print_lines(lines, err=True)
-        warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
-    _confirm("Patch now?", yes=manner.yes)
-    rollout = _start(client, request, manner)
-    if rollout is None:
-        return exit_codes.DONE
-    if rollout.state == "awaiting_approval" and not manner.quiet:
-        print_lines([f"Waiting for approval: nanny-ops rollout approve {shortened(rollout.id)}"], err=True)
+    if runs:
+        _confirm("Patch now?", yes=manner.yes)
+    code = _start(client, runs, manner, partial(_await_report, client, manner))
+    return max(code, exit_codes.FAILED if has_failed else exit_codes.DONE)
+
+
+def _await_report(client: Client, manner: _Manner, run: TeamRun, rollout: Rollout) -> int:
+    """Print the report of a run when it has ended, and return the exit code."""
     with patch_wait.report_if_interrupted(f"nanny-ops report {shortened(rollout.id)}"):
         for _ in client.watch("orders", rollout.id):
             shown, rollout = rollout.reason, client.rollout(rollout.id)
@@ -265,21 +330,20 @@ def _patch_unattended(client: Client, _targets: list[Target], request: dict[str,
         report = client.report(rollout.id)
     has_failed = report.needs_attention or rollout.state != "completed"
     if manner.as_json:
-        show_one(asdict(report), as_json=True)
+        manner.results.append(asdict(report))
     elif has_failed or not manner.quiet:
+        if manner.quiet:
+            run.print_heading()
         show_report(report, client.url)
     return exit_codes.FAILED if has_failed else exit_codes.DONE
 
 
-def _plan_unless_closed(client: Client, request: dict[str, Any], *, quiet: bool) -> RolloutPlan | None:
-    """Return the plan; None if the windows of all its guests are closed, which is no failure."""
-    try:
-        return _unrefused(client.plan_rollout(request))
-    except ValidationFailed as error:
-        if error.details.get("left_out", {}).get("why") != "window":
-            raise
-        print_lines([] if quiet else [error.message], err=True)
-        return None
+def _plan_as_agreed(client: Client, request: dict[str, Any]) -> RolloutPlan:
+    """Return the plan. Of the hashes that ``--plan`` gives for several teams, the request keeps the one that fits."""
+    if len(hashes := patch_choice.split_values([request.get("plan_hash", "")])) > 1:
+        own = client.plan_rollout(request | {"plan_hash": ""}).hash
+        request["plan_hash"] = next((given for given in hashes if own.startswith(given.lower())), hashes[0])
+    return client.plan_rollout(request)
 
 
 def _unrefused(plan: RolloutPlan) -> RolloutPlan:
@@ -289,22 +353,43 @@ def _unrefused(plan: RolloutPlan) -> RolloutPlan:
     return plan
 
 
-def _start(client: Client, request: dict[str, Any], manner: _Manner) -> Rollout | None:
-    """Start a rollout, and return it; if the command does not wait, print it instead."""
-    rollout = client.start_rollout(request, key=str(uuid.uuid4()))
-    if manner.fail_on or not manner.no_wait:
-        return rollout
-    if manner.as_json:
-        show_one(asdict(rollout), as_json=True)
-    elif not manner.quiet:
-        typer.echo(rollout.id)
-    return None
+def _start(
+    client: Client,
+    runs: list[TeamRun],
+    manner: _Manner,
+    finish: Callable[[TeamRun, Rollout], int],
+    *,
+    dry_run: bool = False,
+) -> int:
+    """Start all runs, and then ``finish`` each unless the command does not wait; return the highest exit code."""
+    started: dict[str, Rollout] = {}
+
+    def start(run: TeamRun) -> None:
+        request = _as_dry_run(run.request) if dry_run else run.request
+        rollout = started[run.team] = client.start_rollout(request, key=str(uuid.uuid4()))
+        if manner.no_wait and not manner.fail_on:
+            if manner.as_json:
+                manner.results.append(asdict(rollout))
+            elif not manner.quiet:
+                typer.echo(rollout.id)
+        elif rollout.state == "awaiting_approval" and not manner.quiet:
+            print_lines([f"Waiting for approval: nanny-ops rollout approve {shortened(rollout.id)}"], err=True)
+        elif run.team and not manner.quiet:
+            print_lines([f"The run {shortened(rollout.id)} of the team {run.team} has started."], err=True)
+
+    runs, has_failed = patch_teams.for_each(runs, start, quiet=manner.quiet)
+    codes = [exit_codes.FAILED if has_failed else exit_codes.DONE]
+    for run in runs if manner.fail_on or not manner.no_wait else ():
+        if not manner.quiet:
+            run.print_heading()
+        codes.append(finish(run, started[run.team]))
+    return max(codes)
 
 
 def _plan(client: Client, request: dict[str, Any], count: int) -> RolloutPlan:
     """Return the plan. Raises Conflict unless it has the ``count`` targets that were named."""
     try:
-        plan = client.plan_rollout(request)
+        plan = _plan_as_agreed(client, request)
     except ValidationFailed as error:
         if error.field != "select":
             raise
@@ -408,10 +493,8 @@ def _report(
                 warn(f"{one.name} {one.condition.words}; 'nanny-ops status' shows the failure.")
             if order and order.report and order.report.regression_check:
                 print_lines(_findings(one, order.report.regression_check), err=True)
-    elif len(targets) == 1:
-        show_one(rows[0], as_json=True)
     else:
-        show(rows, {}, as_json=True)
+        manner.results.extend(rows)
     return max(_worst_code(one, order, manner.fail_on) for one, order in results)
 
 
