@@ -134,6 +134,8 @@ class DowngradePlan:
     notes: list[str] = field(default_factory=list)
     #: Why the request would be refused, and what to do instead; empty if it would not.
     refusal: str = ""
+    #: Whether the same request with a reason in ``emergency`` would pass the pause or window that refuses it.
+    may_override: bool = False
     #: The commands that the notes and the refusal name.
     actions: list[OfferedAction] = field(default_factory=list)
     #: For a mere list, the downgrade or the search that the target's story offers; empty if that offers neither.

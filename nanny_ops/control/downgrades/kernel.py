@@ -12,6 +12,7 @@ from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.fleet import kernel_pin
 from nanny_ops.control.fleet.store import selection_store
+from nanny_ops.control.gate import interruption
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -55,7 +56,7 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
     """Plan by the agent's last report; the node checks everything again. Raises Conflict."""
     if len(set(request.packages)) > 1 or request.search or request.probes:
         raise _refused("A kernel is downgraded alone, without other packages, a search or probes.")
-    _require_allowed(tx, machine, now)
+    _require_allowed(tx, machine, request.emergency, now)
     kernels, running = machine.agent.node_kernels, machine.agent.kernel_version
     if kernels is None:
         raise _refused(f"The agent on {machine.name} has not reported the node's kernels. Try again in a minute.")
@@ -117,16 +118,17 @@ def advance(run: ParentOrder) -> None:
         run.finish(Outcome.REFUSED, result_record.of("kernel downgrade refused", failure=error.message))
 
 
-def _require_allowed(tx: Tx, machine: Machine, now: datetime) -> None:
+def _require_allowed(tx: Tx, machine: Machine, emergency: str, now: datetime) -> None:
     instead = f"run '{pin_command()}' on the node"
     if refusal := capability.refusal_of(machine.agent, "downgrade a kernel"):
         raise _refused(f"{refusal} Alternatively, {instead}.")
     policies.require_allowed(tx, machine.agent, "patch", None, now, mode="apply")
     policies.require_downgrades(tx, machine.agent, None, now, instead)
+    interruption.require_undo_unpaused(tx, machine.agent.team_id, machine.place, emergency, now)
 
 
 def _draft(run: ParentOrder, machine: Machine) -> StoredOrder:
-    _require_allowed(run.tx, machine, run.now)
+    _require_allowed(run.tx, machine, run.spec.emergency, run.now)
     spec = DrainSpec(action="pin-kernel", maintenance_id="none", kernel=run.spec.kernel or "", timeout_seconds=TIMEOUT)
     draft = Draft(target="host", spec=to_builtins(spec))
     return order_service.build("drain", machine.agent, draft, run.order.created_by, run.now + steps.LIFETIME, run.now)

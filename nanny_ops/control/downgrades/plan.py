@@ -60,7 +60,8 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
     try:
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
-        return replace(listed, refusal=error.message, actions=list(error.actions))
+        may_override = bool(error.details.get("may_override"))
+        return replace(listed, refusal=error.message, may_override=may_override, actions=list(error.actions))
     if found.kernel is not None:
         return downgrade_kernel.show(machine, found.kernel)
     planned = replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings)

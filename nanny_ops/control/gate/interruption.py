@@ -9,6 +9,7 @@ from datetime import datetime
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failures import condition
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.target_id import TargetId
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -41,7 +42,7 @@ def require_allowed(tx: Tx, order: StoredOrder, now: datetime) -> None:
     fleet = Availability(tx, order.team_id, (), now)
     machine = fleet.target_of(order)
     undoes = order.kind == "rollback" or patch_downgrade.is_requested(order)
-    if undoes and (order.spec.emergency or (machine and condition.at(tx, machine.place).needs_attention)):
+    if undoes and _must_undo(tx, machine.place if machine else None, order.spec.emergency):
         return
     if paused:
         raise _overridable(paused, "pause") if undoes else Conflict(paused, forbidden_by="pause", may_override=False)
@@ -49,6 +50,16 @@ def require_allowed(tx: Tx, order: StoredOrder, now: datetime) -> None:
         return
     if reason := guest_windows.why_closed(allowances(fleet, machine, order.kind), now):
         raise _overridable(reason, "window")
+
+
+def require_undo_unpaused(tx: Tx, team_id: str, place: TargetId, emergency: str, now: datetime) -> None:
+    """Raise Conflict as :func:`require_allowed` does, for a downgrade that interrupts nothing, such as a kernel pin."""
+    if (paused := switch.reason_against(tx, team_id, now)) and not _must_undo(tx, place, emergency):
+        raise _overridable(paused, "pause")
+
+
+def _must_undo(tx: Tx, place: TargetId | None, emergency: str) -> bool:
+    return bool(emergency.strip()) or (place is not None and condition.at(tx, place).needs_attention)
 
 
 def _overridable(reason: str, forbidden_by: str) -> Conflict:

@@ -76,6 +76,15 @@ def test_result_offers_a_maintenance_that_starts(admin: Admin, console: TestClie
     assert (maintenance["spec"]["reboot"], maintenance["spec"]["policy"]["mode"]) == ("always", "apply")
 
 
+@pytest.mark.safeguard
+def test_no_kernel_is_pinned_during_a_pause_except_in_an_emergency(node: Node) -> None:
+    report(node, NodeKernels(previous=OLD))
+    node.http.put("/api/pause").raise_for_status()
+    assert node.http.post("/api/downgrades", json=HOST).status_code == 409
+    assert node.http.post("/api/downgrades", json=HOST | {"emergency": "ticket 7"}).status_code == 201
+    assert [record["spec"]["action"] for record in node.advance()] == ["pin-kernel"]
+
+
 def test_repeat_after_the_reboot_goes_no_further_back(node: Node) -> None:
     report(node, NodeKernels(previous="6.8.12-9-pve", pin=PIN), running=OLD)
     assert node.http.post("/api/downgrades/plan", json=HOST).json()["chosen"] == []
