@@ -53,7 +53,7 @@ echo {_END}
 SNAPSHOTS = "Snapshots, which no longer expire:"
 STREAMS = "Kept states of guests on ZFS, which no longer expire:"
 BACKUPS = "Protected backups, which no retention removes:"
-PINS = "Pins, which still block harmful versions and all updates of held packages:"
+PINS = "Pins, which still block harmful versions, and with a hold all updates of its packages:"
 FILES = "Caches and saved packages:"
 IMAGES = "Docker images that were saved for a downgrade:"
 SETTINGS = "Settings from a release upgrade; without them, only root can use ping:"
@@ -100,7 +100,7 @@ def describe(node: str, pmxcfs: Path | None, state_dirs: Iterable[Path], removed
     reports itself.
     """
     items: list[Item] = []
-    guests = _read_guests(pmxcfs / "nodes" / node, items) if pmxcfs else []
+    guests = read_guests(pmxcfs / "nodes" / node, items) if pmxcfs else []
     items += _snapshots(guests)
     if pmxcfs:
         items += _backups(node, pmxcfs)
@@ -125,7 +125,8 @@ def describe(node: str, pmxcfs: Path | None, state_dirs: Iterable[Path], removed
     return "\n".join(lines)
 
 
-def _read_guests(folder: Path, problems: list[Item]) -> list[Target]:
+def read_guests(folder: Path, problems: list[Item]) -> list[Target]:
+    """Return the guests in a node's folder; a failed read is added to ``problems``."""
     guests = []
     for kind, program in PROGRAMS.items():
         try:
@@ -283,10 +284,15 @@ def _printable(line: str) -> str:
     return "".join(character if character.isprintable() else " " for character in line)
 
 
+def this_machine() -> tuple[str, Path | None, list[Path]]:
+    """Return its name, its cluster file system if it has Proxmox VE, and the agent's state folders."""
+    pmxcfs = PMXCFS if shutil.which("pvesh", path=_path()) else None
+    return os.uname().nodename.partition(".")[0], pmxcfs, list(map(Path, STATE_DIRS))
+
+
 def main() -> None:
     """Print the list for this machine, before its agent is purged."""
-    pmxcfs = PMXCFS if shutil.which("pvesh", path=_path()) else None
-    if text := describe(os.uname().nodename.partition(".")[0], pmxcfs, map(Path, STATE_DIRS), [APT_CACHE]):
+    if text := describe(*this_machine(), [APT_CACHE]):
         sys.stdout.write(f"{text}\n")
 
 

@@ -8,8 +8,9 @@ stays="/etc/nanny-ops, /var/lib/nannyagent, /var/lib/nanny-agent-helper and the 
 # Program in this directory or in the installation -> its system-wide name.
 commands="$home_of_units/bin/nanny-agent:/usr/local/bin/nanny-agent"
 
-# Exit code 3 means that a kernel trial is still armed. An installation that cannot run Python must remain removable.
+# Exit code 3 means that a run is open, or a kernel trial armed. An installation that cannot run Python must remain removable.
 prepare_removal() {
+    "$prefix/bin/python" -I -B -m nanny_ops.cli.node.join.open_runs 0 || [ $? != 3 ] || die "nothing was removed"
     code=0
     "$prefix/bin/python" -I -B -m nanny_ops.machine.kernel_trial.uninstall || code=$?
     [ $code != 3 ] || die "nothing was removed"
@@ -22,7 +23,11 @@ stop_units() {
 
 install_rest() { :; }
 
-remove_rest() { rm -f /run/nanny-agent-helper.socket; }
+remove_rest() {
+    rm -f /run/nanny-agent-helper.socket
+    "$prefix/bin/python" -I -B -m nanny_ops.cli.node.join.hold_pins ||
+        say "the pins of holds were not removed; see 'Pins' in holds.md"
+}
 
 start_units() {
     systemctl try-restart nanny-agent-helper.service # a request to its socket would cancel a stop

@@ -284,7 +284,10 @@ def python_upgrade_recompiles_and_restarts_the_agent(node: Node) -> None:
 
 def remove_keeps_the_identity_and_job_for_a_reinstall(node: Node) -> None:
     identity, job = node.identity(), begin_job(node)
-    node.machine.must("apt-get", "remove", "--yes", "nanny-agent")
+    removal = ["apt-get", "remove", "--yes", "nanny-agent"]
+    refused = node.machine.run(removal)
+    assert (refused.exit_code != 0, job.encode() in refused.stdout + refused.stderr) == (True, True)
+    node.machine.must("env", "NANNY_AGENT_URL=https://127.0.0.1:1", *removal)  # its control plane seems to be gone
     assert node.machine.run(["systemctl", "is-active", "nanny-agent", "nanny-agent-helper.socket"]).exit_code != 0
     assert node.machine.run(["find", "/opt/nanny-agent"]).exit_code != 0, "something is left in /opt"
     assert node.identity() == identity

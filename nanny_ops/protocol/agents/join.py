@@ -1,6 +1,6 @@
 """The join command, with which a node installs and registers its agent, and what the node reads afterwards."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated, Literal
 
 from annotated_types import MaxLen
@@ -73,3 +73,5 @@ class JoinProgress:
 
     agents: list[JoinedAgent]
     checks: list[FirstCheck]
+    #: The IDs of the runs and tasks that still need the caller; an uninstall waits for them.
+    open_changes: list[str] = field(default_factory=list)

@@ -146,6 +146,31 @@ def test_nodes_leave_one_by_one_and_the_control_plane_stays(site: Site) -> None:
     assert site.api_tokens() == before
 
 
+@pytest.mark.parametrize("how", ["playbook", "role"])
+def test_an_open_run_keeps_the_agent_and_is_named(site: Site, how: str) -> None:
+    agent, folder = site.agents["pve1"], site.home / "pve1"
+    token = site.admin.post("/api/tokens", json={"name": "pve1", "kind": "agent", "agent_id": agent}).json()["token"]
+    write(folder / "agent.toml", f'url = "{site.ansible.url}"\nstate_dir = "{folder}"\n')
+    # Only the wait is the real module: the others would read and change this machine.
+    program = f"""#!/bin/sh
+case $4 in
+    *.open_runs) NANNY_AGENT_CONFIG={folder}/agent.toml NANNY_AGENT_TOKEN={token} exec {sys.executable} "$@" ;;
+    *.hold_pins) echo 'Guest 101 (shop)' ;;
+esac
+"""
+    write(folder / "opt/nanny-agent/bin/python", program)
+    run = site.admin.post("/api/reboots", json={"agent_id": agent}).raise_for_status().json()["id"]
+    options = ["--limit", "pve1", "-e", "agent_job_seconds=0"]
+    asked = {"playbook": str(ROOT / "playbooks/uninstall.yml")} if how == "role" else {}
+    options += ["-e", "agent_revoke=false"] if how == "role" else []
+    assert f"still needed for {run}" in site.run(*options, code=2, **asked)
+    assert site.active() == site.tokens() == site.having("package") == ["pve1", "pve2"]
+
+    site.admin.post(f"/api/orders/{run}/cancel").raise_for_status()
+    assert "Guest 101 (shop)" in site.run(*options, **asked)
+    assert site.having("package") == ["pve2"]
+
+
 def test_the_record_of_recent_updates_stays_for_an_agent_without_a_token(site: Site) -> None:
     (site.home / "tokens/pve2").unlink()
     said = site.run("--limit", "pve1")

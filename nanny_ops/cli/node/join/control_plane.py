@@ -1,15 +1,31 @@
 """Requests to the control plane with the identity of this machine's agent."""
 
 import asyncio
+from dataclasses import replace
 
 from nanny_ops.agent.app import Dependencies, make_anonymous_post, make_client
 from nanny_ops.agent.client import Response
 from nanny_ops.agent.enrollment import Tokens, TokenStore
-from nanny_ops.agent.settings import Settings, static_token
+from nanny_ops.agent.settings import CREDENTIAL, CREDENTIAL_STORE, Settings, static_token
 from nanny_ops.agent.static_token import FixedToken
 from nanny_ops.cli.node.state_owner import as_owner
 from nanny_ops.errors import AgentRevoked, IdentityRefused, NotRegistered, Rejected, TokenFileBroken
 from nanny_ops.protocol.agents.join import JoinProgress
+
+#: Where the Ansible role saves an agent's static token.
+STATIC_TOKEN = CREDENTIAL_STORE / f"{CREDENTIAL}token"
+
+
+def with_saved_token(settings: Settings) -> Settings:
+    """Return settings with the static token that systemd passes to the daemon, if there is one."""
+    if not (settings.token or settings.token_file) and STATIC_TOKEN.exists():
+        return replace(settings, token_file=str(STATIC_TOKEN))
+    return settings
+
+
+def has_identity(settings: Settings) -> bool:
+    """Return whether this machine has a control plane, and a token for it."""
+    return bool(settings.url and (settings.token_path.exists() or settings.token or settings.token_file))
 
 
 def request(settings: Settings, dependencies: Dependencies, method: str, path: str) -> Response | None:

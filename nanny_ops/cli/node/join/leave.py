@@ -9,8 +9,8 @@ from functools import partial
 from pathlib import Path
 
 from nanny_ops.agent.app import Dependencies
-from nanny_ops.agent.settings import CREDENTIAL, CREDENTIAL_STORE, Settings
-from nanny_ops.cli.node.join import access, cluster, control_plane, installation, step
+from nanny_ops.agent.settings import Settings
+from nanny_ops.cli.node.join import access, cluster, control_plane, hold_pins, installation, open_runs, step
 from nanny_ops.cli.node.join.cluster import Cluster
 from nanny_ops.cli.node.join.join import READ_TOKEN, read_cluster, require_quorum, require_root
 from nanny_ops.cli.node.join.step import Step
@@ -29,16 +29,15 @@ from nanny_ops.protocol.pve.pve_access import CLONE_POOL
 GO_ON = "Remove the cause and run 'nanny-agent leave' again; it continues where it stopped."
 REMOTE = f"if {cluster.HAS_AGENT}; then nanny-agent leave --yes; else echo It has no agent.; fi"
 APT_CACHE = Path(remains.APT_CACHE)  # rm follows no link that somebody has put there
-#: Where the Ansible role saves an agent's static token.
-STATIC_TOKEN = CREDENTIAL_STORE / f"{CREDENTIAL}token"
+#: Seconds to wait for open runs; with --cluster, a node must name its run before the deadline of SSH.
+RUN_WAIT = step.DEADLINE / 2
 NODE = Node()
 
 
 def leave(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
     """Show what is removed, ask, and remove it. Raises SettingsError, MachineError."""
     require_root()
-    if not (settings.token or settings.token_file) and STATIC_TOKEN.exists():
-        settings = replace(settings, token_file=str(STATIC_TOKEN))
+    settings = control_plane.with_saved_token(settings)
     found = read_cluster(settings)
     others = found.others if found and options.cluster else []
     removal = Removal(settings, dependencies, found)
@@ -53,6 +52,8 @@ def leave(settings: Settings, dependencies: Dependencies, options: argparse.Name
         return DONE
     if not options.yes and not step.is_confirmed():
         return FAILED
+    if others:  # no node is to leave while this one has to stay
+        removal.wait_for_runs()
     codes = {member.name: cluster.exit_code_on(member, settings.pmxcfs_root, REMOTE) for member in others}
     if failed := [name for name, code in codes.items() if code not in {DONE, NOT_REVOKED}]:
         advice = "Run this again when that is fixed, or without --cluster for this node alone."
@@ -91,16 +92,22 @@ class Removal:
         return self.found.node if self.found else os.uname().nodename
 
     @property
+    def _pmxcfs(self) -> Path | None:
+        return self.settings.pmxcfs_root if self.found else None
+
+    @property
     def _state_dirs(self) -> list[Path]:
         return list(dict.fromkeys([*map(Path, STATE_DIRS), self.settings.state_dir]))
 
     def plan(self) -> list[Step]:
         """Return the steps that are still needed; the package goes last, since it has this command."""
         settings, steps = self.settings, []
-        if settings.url and (settings.token_path.exists() or settings.token or settings.token_file):
+        if control_plane.has_identity(settings):
+            steps.append(Step("Wait until no run needs this machine", self.wait_for_runs))
             steps.append(Step(f"Ask {settings.url} to revoke the agent", self._revoke))
         steps.append(Step("Stop the agent", partial(step.must, "systemctl", "disable", "--now", installation.UNIT)))
         steps.append(Step("Wait until no job runs", installation.wait_for_jobs))
+        steps.append(Step("Remove the pins of admins' holds, here and in running guests", self._remove_hold_pins))
         if uninstall.has_trial(NODE):
             steps.append(Step("Disarm the trial boot of the new kernel", partial(uninstall.disarm, NODE)))
         if self.found and (removals := list(self._plan_in_cluster(self.found))):
@@ -115,16 +122,23 @@ class Removal:
             steps.append(Step(text, installation.purge))
         return steps
 
+    def wait_for_runs(self) -> None:
+        """Wait until no run needs the agent. Raises Conflict."""
+        open_runs.wait(self.settings, self.dependencies, RUN_WAIT)
+
     def find_remains(self) -> None:
         """Note the snapshots, backups, pins and files that remain."""
-        pmxcfs = self.settings.pmxcfs_root if self.found else None
         planned = [str(APT_CACHE), str(self.settings.pmxcfs_root / SHARED_FOLDER)]
-        self.notes[:0] = [remains.describe(self.name, pmxcfs, self._state_dirs, planned), uninstall.describe_pin(NODE)]
+        listed = remains.describe(self.name, self._pmxcfs, self._state_dirs, planned)
+        self.notes[:0] = [listed, uninstall.describe_pin(NODE)]
 
     def report(self) -> None:
         """Print the notes."""
         for note in filter(None, self.notes):
             print(note)
+
+    def _remove_hold_pins(self) -> None:
+        self.notes.append(hold_pins.remove(self.name, self._pmxcfs, self._state_dirs))
 
     def _revoke(self) -> None:
         """Revoke this agent; a control plane that is gone must not keep a node from leaving."""

@@ -1,7 +1,7 @@
 """The join command, and what a node calls while it joins or leaves."""
 
 import asyncio
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Any, ClassVar
 
 from fastapi import Body, Query, Request, Response
@@ -9,8 +9,10 @@ from fastapi.responses import FileResponse, PlainTextResponse
 
 from nanny_ops.control.accounts import tokens
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.activity import open_changes
 from nanny_ops.control.agents import join
 from nanny_ops.control.agents.api import agent as agent_api
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import join_progress
 from nanny_ops.control.http.access import LIMITED_BY_ADDRESS
 from nanny_ops.control.http.caller import AsAgent, AsPerson, Peer, bearer
@@ -75,9 +77,13 @@ async def get_join_package(
 
 @router.get("/progress", responses=FLAT)
 async def get_join_progress(agent: AsAgent, control: Control) -> JoinProgress:
-    """Show an agent how far its cluster has come: the health of its agents, and the first pending updates."""
-    checks = bool(control.settings.survey_hours)
-    return await control.database.read(lambda tx: join_progress.load(tx, agent, control.clock(), checks=checks))
+    """Show an agent the health of its cluster's agents, the first pending updates, and the runs that need it."""
+
+    def read(tx: Tx) -> JoinProgress:
+        found = join_progress.load(tx, agent, control.clock(), checks=bool(control.settings.survey_hours))
+        return replace(found, open_changes=open_changes.of_agent(tx, agent, control.clock()))
+
+    return await control.database.read(read)
 
 
 @router.post("/leave", status_code=204, response_class=Response, responses=FLAT)

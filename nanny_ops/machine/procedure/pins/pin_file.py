@@ -35,6 +35,7 @@ eval "$(apt-config shell native APT::Architecture lists Dir::State::lists/d \
 dpkg=$(command -v dpkg-query)
 dpkg=${{dpkg%-query}}
 """
+_KEEP_VERSIONS = """set -- "$@" $(read_pins | awk 'NF == 2 { print "keep=" $1 "=" $2 }')"""
 _MAIN = f"""
 set -f
 work=$(mktemp -d /var/tmp/nanny-$manager.XXXXXXXX) || exit
@@ -57,6 +58,8 @@ class Content:
     holds: list[str] | None = None
     #: Whether a hold that the file does not have yet is left out.
     only_keeps_holds: bool = False
+    #: Whether all versions that the file has stay pinned, as if ``keep`` named them.
+    keeps_versions: bool = False
 
     def arguments(self) -> list[str]:
         """Return the arguments of ``set_pins``, the most important first."""
@@ -97,6 +100,8 @@ def write(target: Commands, content: Content, warn: Callable[[str], None] = lamb
 
 def _run(target: Commands, content: Content, manager: str) -> ProcessResult:
     settings = compact(_OF_APT) if manager == "apt" else ""
+    if content.keeps_versions:
+        settings += f"\nset -f\n{_KEEP_VERSIONS}"
     script = "\n".join(["export LC_ALL=C", functions("manager", "pins", *_PARTS[manager]), settings, compact(_MAIN)])
     argv = ["sh", "-c", script, "sh"]
     room = target.max_arguments - sum(map(len, argv))

@@ -67,6 +67,18 @@ def test_a_hold_stops_all_versions_and_one_command_removes_only_our_pins(guest: 
     assert guest.sh(SETTINGS) == settings
 
 
+@each()
+def test_an_uninstall_releases_the_holds_and_keeps_the_faulty_versions(guest: Guest) -> None:
+    old = [Package(name, 1) for name in ("php", "shop")]
+    guest.install(*old)
+    pin = f"shop={guest.version(2)}"
+    pin_file.write(guest, Content(add=[pin], holds=["php"]))
+    assert pin_file.write(guest, Content(holds=[], keeps_versions=True)) == ([pin], {})
+    guest.offer(*(replace(one, revision=2) for one in old))
+    guest.sh(guest.manager.upgrade)
+    assert guest.revisions() == {"php": "2", "shop": "1"}
+
+
 @each(*RPM)
 def test_the_versions_before_the_faulty_one_are_pinned_with_it(guest: Guest) -> None:
     guest.install(Package("shop", 1))

@@ -26,12 +26,16 @@ REPOSITORY = Path(nanny_ops.__file__).parents[1]
 UUID = "ABCD-1234"
 UNPIN = "proxmox-boot-tool kernel unpin && proxmox-boot-tool refresh"
 TRIAL = state.TrialRecord(job_id="r", phase="armed", old_kernel=OLD, new_kernel=NEW, armed_in="boot-1")
-#: Runs the module that an uninstaller names, on the temporary root.
+#: Runs the module that an uninstaller names, on the temporary root; the other modules are only recorded.
 PYTHON = """
 import importlib, pathlib, sys
 sys.path.insert(0, {library!r})
 from nanny_ops.machine.kernel_trial.node import Node
-module = importlib.import_module(sys.argv[sys.argv.index("-m") + 1])
+name, folder = sys.argv[sys.argv.index("-m") + 1], pathlib.Path(__file__).parent
+if "kernel_trial" not in name:
+    (folder / name.rpartition(".")[2]).touch()
+    sys.exit(3 if name.endswith("open_runs") and (folder / "run-is-open").exists() else 0)
+module = importlib.import_module(name)
 sys.exit(module.main(Node(pathlib.Path({root!r}), path={path!r})))
 """
 
@@ -144,6 +148,14 @@ def test_the_agent_stays_if_the_trial_cannot_be_disarmed(disk: BootDisk, way) ->
     assert "cannot read superblock" in done.stdout + done.stderr
     assert units.exist(node_of(disk))
     assert (disk.folder / "agent/bin/python").exists()
+
+
+@pytest.mark.parametrize("way", [prerm, wheelhouse])
+@pytest.mark.parametrize("is_open", [False, True])
+def test_an_uninstaller_removes_the_pins_of_holds_unless_a_run_is_open(disk: BootDisk, way, is_open: bool) -> None:
+    if is_open:
+        (disk.folder / "run-is-open").touch()
+    assert (way(disk).returncode != 0, (disk.folder / "hold_pins").exists()) == (is_open, not is_open)
 
 
 @WAYS

@@ -11,11 +11,12 @@ import pytest
 
 from nanny_ops.agent.settings import CONFIG_ENV, load
 from nanny_ops.cli.node.join import access, cluster, leave, step
-from nanny_ops.errors import MachineError, Unreachable
+from nanny_ops.errors import MachineError, NannyError, Unreachable
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.machine.procedure.downgrade.record_file import SHARED_FOLDER
 from nanny_ops.machine.proxmox.pvesh import Pvesh
+from nanny_ops.protocol.agents.join import JoinProgress
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL, READER, WORKER
 
 pytestmark = pytest.mark.process
@@ -28,6 +29,7 @@ class Node:
     lab: Lab
     folder: Path
     calls: list[str] = field(default_factory=list)
+    progress: JoinProgress | None = None
 
     @property
     def shared(self) -> Path:
@@ -51,9 +53,9 @@ class Node:
         if file:
             (self.folder / file).write_text(f"{user}!{name}=secret\n")
 
-    def leave(self, *, dry_run: bool = False) -> int:
+    def leave(self, *, dry_run: bool = False, whole: bool = False) -> int:
         settings = load({"url": "https://127.0.0.1:1", "state_dir": str(self.folder)}, {CONFIG_ENV: os.devnull})
-        options = argparse.Namespace(cluster=False, yes=True, dry_run=dry_run)
+        options = argparse.Namespace(cluster=whole, yes=True, dry_run=dry_run)
         return leave.leave(replace(settings, pmxcfs_root=self.folder / "pve"), None, options)
 
 
@@ -67,8 +69,11 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
         made.program("systemctl", "")
         made.program("ssh", "echo none")
         monkeypatch.setenv("PATH", f"{tmp_path}/bin:{lab.nodes[0].bin_dir}:{os.environ['PATH']}")
-        for name, file in {"READ_TOKEN": "read", "STATIC_TOKEN": "static", "APT_CACHE": "cache"}.items():
+        for name, file in {"READ_TOKEN": "read", "APT_CACHE": "cache"}.items():
             monkeypatch.setattr(leave, name, tmp_path / file)
+        monkeypatch.setattr(leave.control_plane, "STATIC_TOKEN", tmp_path / "static")
+        monkeypatch.setattr(leave.control_plane, "progress", lambda *_: made.progress)
+        monkeypatch.setattr(leave.hold_pins, "remove", lambda *_: made.calls.append("unpin") or "")
         monkeypatch.setattr(leave.helper_settings, "load", lambda _: SimpleNamespace(pve_token_file=tmp_path / "job"))
         monkeypatch.setattr(leave, "STATE_DIRS", [tmp_path / "helper"])
         monkeypatch.setattr(leave, "require_root", lambda: None)
@@ -96,7 +101,7 @@ def test_the_last_node_removes_the_access_of_a_join_and_of_ansible(
         folder.mkdir(parents=True)
     assert node.leave() == 0
     assert not any(folder.exists() for folder in saved)
-    assert (node.access(), node.calls) == (before, ["revoke", "wait", "list", "purge"])
+    assert (node.access(), node.calls) == (before, ["revoke", "wait", "unpin", "list", "purge"])
     assert CLONE_POOL not in {row["poolid"] for row in Pvesh().get("pools")}
     assert (node.shared.exists(), (node.folder / "cache").exists()) == (False, False)
     assert capsys.readouterr().out.endswith("pve1 has left.\nA snapshot remains.\n")
@@ -152,9 +157,19 @@ def test_a_failed_revocation_is_repeated_at_the_end(
     monkeypatch.setattr(leave.control_plane, "request", refuse)
     assert node.leave() == 7
     steps, _, end = capsys.readouterr().out.partition("has left.")
-    assert "did not confirm the revocation: Connection refused.\n[1/" in steps
+    assert "did not confirm the revocation: Connection refused.\n[2/" in steps
     assert "] Ask https://127.0.0.1:1 to revoke the agent\n" in steps  # this line marks a completed step
     assert "revocation is not confirmed" in end
+
+
+@pytest.mark.parametrize("whole", [False, True])
+def test_no_node_leaves_during_a_run(node: Node, monkeypatch: pytest.MonkeyPatch, whole: bool) -> None:
+    monkeypatch.setattr(leave, "RUN_WAIT", 0)
+    monkeypatch.setattr(leave.cluster, "exit_code_on", lambda *_: node.calls.append("ssh"))
+    node.progress = JoinProgress(agents=[], checks=[], open_changes=["rollout-1"])
+    with pytest.raises(NannyError, match="still needed for rollout-1"):
+        node.leave(whole=whole)
+    assert node.calls == []
 
 
 def test_a_dry_run_only_lists(node: Node, capsys: pytest.CaptureFixture[str]) -> None:

@@ -12,6 +12,11 @@
   ansible.builtin.import_tasks: check_proxmox_login.yml
   when: site_removes_access
 
+- name: Wait for open runs
+  ansible.builtin.include_role:
+    name: nanny.ops.agent
+    tasks_from: open_runs
+
 - name: Revoke the agent
   ansible.builtin.import_tasks: revoke_agent.yml
 

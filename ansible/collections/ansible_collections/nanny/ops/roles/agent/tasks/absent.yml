@@ -21,6 +21,20 @@
     msg: "{{ agent_kernel_trial.stdout }}"
   when: agent_kernel_trial.start | default(none) is not none and agent_kernel_trial.stdout | default("") != ""
 
+# The uninstallers do this too, but only after the list of what remains.
+- name: Remove the pins of admins' holds
+  ansible.builtin.command:
+    argv: ["{{ agent_home }}/bin/python", -I, -B, -m, nanny_ops.cli.node.join.hold_pins]
+    removes: "{{ agent_home }}/bin/python"
+  register: agent_hold_pins
+  changed_when: false # the removal that follows reports the change
+  failed_when: false # the list of what remains has the pins; an agent before 0.11.0 exits with 1
+
+- name: Name the holds that stay pinned
+  ansible.builtin.debug:
+    msg: "{{ agent_hold_pins.stdout_lines }}"
+  when: agent_hold_pins.start | default(none) is not none and agent_hold_pins.stdout | default("") != ""
+
 - name: Find what remains
   ansible.builtin.include_tasks: remains.yml
 

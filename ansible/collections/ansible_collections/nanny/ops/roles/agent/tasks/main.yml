@@ -6,7 +6,11 @@
       ansible.builtin.include_tasks: present.yml
       when: agent_state == "present"
 
-    # Revoking comes first, because the purge deletes the agent's ID, which a repeated run would need.
+    - name: Wait for open runs
+      ansible.builtin.include_tasks: open_runs.yml
+      when: agent_state != "present"
+
+    # Revoking comes before the removal, because a repeated run needs the agent's ID, which the purge deletes.
     - name: Revoke
       ansible.builtin.include_tasks: "{{ agent_step }}"
       loop: [identity.yml, revoke.yml]
