@@ -117,6 +117,15 @@ report_left() {
     done <"$work/only"
 }
 
+# Print the packages that had the newest version of a security suite before this run, as after unattended-upgrades.
+earlier_fixes() {
+    [ -s "$work/policy" ] && [ -s "$work/processes" ] || return 0
+    { [ ! -s "$work/changed" ] || cut -f 1 "$work/changed"; } | awk "$awk_policy"'
+        FILENAME == ARGV[1] { known[$1] = 1; next }
+        row == "release" && tolower($0) ~ /[ ,][anl]=[^,]*-security(,|$)/ { has_fixes[file] = 1 }
+        row == "offer" && (file in has_fixes) && !known[package]++ && is_installed { print package }' - "$work/policy"
+}
+
 # What needs a restart. If other processes' memory maps cannot be read, "no" would be a guess.
 report_restarts() {
     : >"$work/why"
@@ -146,6 +155,7 @@ report_restarts() {
             [ "$running" = "$newest" ] || echo "the running kernel is $running, the next boot uses $newest" >>"$work/why"
         fi
     fi
+    { installed_fixes "$work/changed"; earlier_fixes; } | unfixed_services >>"$work/why"
     [ ! -s "$work/why" ] || required=true
     note reboot required: "$required" why: "$(texts <"$work/why")"
 }

@@ -371,6 +371,46 @@ stale_packages() {
         END { for (name in owners) print name, substr(owners[name], 2) }' "$work/used" -
 }
 
+# These only wait for a login or for an update, so a fix of theirs is not worth a reboot.
+waiting='getty* *-getty* unattended-upgrades packagekit'
+# Whether only a reboot renews a service. The options of a patch do not count, since a scan must give the same answer.
+# A job in progress is "activating". The QEMU of a VM is renewed by a migration, and process 1 has a rule of its own.
+needs_reboot_for_fix() { # name, kind
+    case $2 in vm | init) return 1 ;; esac
+    ! service_among "$1" "$waiting" || return 1
+    [ -d "$root/run/systemd/system" ] || { service_among "$1" "$protected"; return; }
+    [ "$2:$(unit_property "$1" ActiveState)" = unit:active ] && [ "$(restart_except='' && why_not_restarted "$1" unit)" = protected ]
+}
+
+# Print a reason for a reboot for each protected service that runs code which a security update has replaced. stdin has
+# the packages of such updates. A later run no longer knows those, so the processes are recorded until the next boot.
+unfixed_services() {
+    cat >"$work/fixes"
+    unfixed=$root/run/nanny-ops-unfixed
+    [ ! -f "$unfixed" ] || cat "$unfixed" >>"$work/fixes"
+    [ -s "$work/fixes" ] && [ -s "$work/processes" ] || return 0
+    cut -f 2,3 "$work/processes" | sort -u | while IFS="$tab" read -r name kind; do
+        needs_reboot_for_fix "$name" "$kind" || continue
+        awk -F '\t' -v name="$name" '$2 == name { print $1 }' "$work/processes" | while read -r pid; do
+            printf '%s\t%s@%s\n' "$name" "$pid" "$(sed 's/.*) //' "$root/proc/$pid/stat" 2>/dev/null | cut -d ' ' -f 20)"
+        done
+    done >"$work/spared"
+    [ -s "$work/spared" ] || return 0
+    stale_packages | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { sub(/:[a-z0-9-]*$/, "", $1); fix[$1, $2] = 1; next }
+        FILENAME == ARGV[2] { uses[$1] = $2; next }
+        { for (i = split(uses[$1], used, " "); i > 0; i--) if (((used[i], "") in fix) || ((used[i], $2) in fix)) print used[i], $2, $1 }
+    ' "$work/fixes" - "$work/spared" >"$work/unfixed"
+    $dry_run || [ ! -s "$work/unfixed" ] || cp "$work/unfixed" "$unfixed"
+    sort "$work/unfixed" | awk -F '\t' '!told[$3]++ { print $3 " runs without the security update of " $1 }'
+}
+
+# Print the packages whose update in this run is a security update. Alpine and Arch mark none, so each may be one.
+installed_fixes() { # list of changes
+    ! $dry_run && [ -z "${downgrades:-}" ] && [ -s "$1" ] || return 0
+    awk -F '\t' -v manager="${manager:-}" '$5 == "true" || manager ~ /^(apk|pacman)$/ {
+        sub(/\.(i[3-6]86|x86_64(_v[2-4])?|aarch64|noarch)$/, "", $1); print $1 }' "$1"
+}
+
 # Say that a run is partial, and whether only because of its restarts: the probe "services" may see those come back.
 note_partial() {
     if [ "$partly" = "$not_back" ]; then note ended how partial by restarts; else note ended how partial; fi

@@ -218,6 +218,7 @@ reboot_notes() {
         echo 'process 1 uses files that were replaced' >>"$work/why"
         required=true
     fi
+    if installed_fixes "$work/done" | unfixed_services | grep . >>"$work/why"; then required=true; fi
     note reboot required: "$required" why: "$(texts <"$work/why")"
 }
 

@@ -198,6 +198,8 @@ def after_restart(tx: Tx, order: StoredOrder, unit: str, now: datetime) -> None:
     if kept is None or names.isdisjoint(kept.body.get("services", ())):
         return
     body = {**kept.body, "services": [name for name in kept.body["services"] if name not in names]}
+    if body.get("reboot_required"):  # the service may have been the only reason
+        body[CHECK_DUE] = True
     if (found := kept.body.get(fleet_installed.KEY)) and found["stale"]:
         body[fleet_installed.KEY] = found | {
             "stale": {name: of for name, of in found["stale"].items() if name not in names},

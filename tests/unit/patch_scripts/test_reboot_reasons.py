@@ -1,4 +1,4 @@
-"""A replaced kernel module requires a reboot, with apt and with the other package managers."""
+"""The reasons for a reboot, with apt and with the other package managers."""
 
 import gzip
 import lzma
@@ -89,3 +89,76 @@ def test_kernel_that_was_updated_in_place_gives_one_short_reason(tmp_path: Path)
     for name in "abcdefg":
         machine.write(f"lib/modules/{KERNEL}/kernel/{name}.ko", "new build")
     assert reasons(machine) == ["loaded kernel modules were replaced: a, b, c, d, e and others"]
+
+
+UNFIXED = ["openvpn.service runs without the security update of libssl3"]
+#: The output of ``apt-cache policy`` after an update from the security suite.
+POLICY = """Package files:
+ 500 http://deb.debian.org/debian-security bookworm-security/main amd64 Packages
+     release v=12,o=Debian,a=stable-security,n=bookworm-security,l=Debian-Security,c=main,b=amd64
+ 500 http://deb.debian.org/debian bookworm/main amd64 Packages
+     release v=12.5,o=Debian,a=stable,n=bookworm,l=Debian,c=main,b=amd64
+Pinned packages:
+libssl3:
+  Version table:
+ {} 2 500
+        500 http://deb.debian.org/debian-security bookworm-security/main amd64 Packages
+ {} 1 500
+        500 http://deb.debian.org/debian bookworm/main amd64 Packages
+"""
+
+
+def after_update(machine: ServiceSystem, flag: str | None, manager: str = "apt", before: str = "") -> list[str]:
+    """Return the reasons for a reboot after an update of libssl3 with a security flag; None stands for no update."""
+    for name in ("changed", "done"):
+        machine.write(f"work/{name}", "" if flag is None else f"libssl3\t1\t2\tmain\t{flag}\t\n")
+    notes = machine.shell(f"{before}\nfind_stale; {REPORT[manager]}").notes
+    assert notes.reboot_required is bool(notes.reboot_why)
+    return notes.reboot_why
+
+
+@pytest.mark.parametrize("manager", REPORT)
+def test_a_security_fix_of_a_protected_service_requires_a_reboot_until_it_runs(tmp_path: Path, manager: str) -> None:
+    machine = ServiceSystem(tmp_path, namespace=CONTAINER_NAMESPACE)
+    machine.unit("openvpn")
+    assert after_update(machine, "false", manager) == after_update(machine, "", manager) == []
+    assert after_update(machine, "true", manager, "dry_run=true") == []
+    assert after_update(machine, "true", manager, "restart_except='openvpn*'") == UNFIXED
+    assert after_update(machine, None, manager, "dry_run=true") == after_update(machine, None, manager) == UNFIXED
+    machine.shell("systemctl restart openvpn.service")
+    assert after_update(machine, None, manager) == []
+    machine.unit("openvpn")
+    assert after_update(machine, "false", manager) == []
+
+
+def test_only_a_service_that_nothing_else_renews_requires_a_reboot_for_a_fix(tmp_path: Path) -> None:
+    machine = ServiceSystem(tmp_path)
+    for name in ("web", "getty@tty1", "unattended-upgrades", "corosync"):
+        machine.unit(name)
+    machine.unit("export", Type="oneshot", ActiveState="activating")
+    machine.unit("store", RequiredBy="corosync.service")
+    machine.process("kvm", "/qemu.slice/100.scope")
+    machine.process("docker", "/user.slice/user-0.slice/session-1.scope")
+    assert {one.split()[0] for one in after_update(machine, "true")} == {"corosync.service", "store.service"}
+
+
+@pytest.mark.parametrize(("before", "count"), [("manager=apk", 1), ("manager=apk downgrades=,libssl3", 0)])
+def test_each_update_of_alpine_may_be_a_fix(tmp_path: Path, before: str, count: int) -> None:
+    machine = ServiceSystem(tmp_path, "openrc", CONTAINER_NAMESPACE)
+    machine.init_script("tinc")
+    machine.init_script("web")
+    assert len(after_update(machine, "", "others", before)) == count
+
+
+@pytest.mark.parametrize(
+    ("marks", "flag", "expected"),
+    [(("***", "   "), None, UNFIXED), (("   ", "***"), None, []), (("***", "   "), "false", [])],
+    ids=["installed", "pending", "replaced by an ordinary update"],
+)
+def test_a_security_fix_that_another_program_has_installed_requires_the_reboot_too(
+    tmp_path: Path, marks: tuple[str, str], flag: str | None, expected: list[str]
+) -> None:
+    machine = ServiceSystem(tmp_path)
+    machine.unit("openvpn")
+    machine.write("work/policy", POLICY.format(*marks))
+    assert after_update(machine, flag) == expected
