@@ -417,7 +417,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "warning",
         "not checked again",
         "safeguards",
-        "the health check passed after the patch, but could not be repeated before the report",
+        "the second health check did not run",
         "check that the services are still running",
     ),
     "downgraded": _code(

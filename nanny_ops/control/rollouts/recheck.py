@@ -3,6 +3,7 @@
 Within the window it may restart the services of a lost function; outside it only reads. A guest that it finds broken
 goes back to the step ``probe``, and is repaired like one that has failed after its reboot.
 A target that another task has patched since is left to the checks of that task, whose failure is not this run's.
+A target whose recheck is due, and cannot be ordered or does not run, gets the warning ``not_rechecked``.
 A target keeps its state during the check; ``waiting_since`` is set until the result is part of its verdict.
 """
 
@@ -43,26 +44,26 @@ MARGIN = timedelta(minutes=5)
 PER_TARGET = timedelta(seconds=15)
 #: Orders for the recheck of a guest that has moved or is down for a moment; the report waits for them.
 ATTEMPTS = 4
+ABORTED = "The run was aborted."
 
 
 def time_of(run: Run) -> datetime:
     """Return when to recheck a rollout whose last ring has passed; whoever runs a schedule by hand does not wait."""
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    if current is None or window.is_run_by_hand(run.tx, run.progress) or next(_candidates(run, run.now), None) is None:
+    if current is None or window.is_run_by_hand(run.tx, run.progress) or next(_due(run, run.now), None) is None:
         return run.now
     return min(run.now + timedelta(minutes=run.request.recheck_minutes), current.end - MARGIN)
 
 
 def place(run: Run) -> None:
     """Order the recheck of each target that is due for it; a rollout that widens orders them as there is room."""
-    queued = Counter[str]()
-    for target, machine in _candidates(run, run.now - RECENT):
+    queued, fleet = Counter[str](), _fleet(run)
+    for target in _due(run, run.now - RECENT):
         if run.request.widens and target.state == "succeeded":
             due = replace(target, orders=replace(target.orders, recheck=""), waiting_since=run.now)
             rollout_store.save_target(run.tx, due)
         else:
-            queued[machine.node] += 1
-            _place(run, target, machine, attempt=0, delay=PER_TARGET * queued[machine.node])
+            _order(run, fleet, target, queued)
     _place_next(run, _in_recheck(run))
 
 
@@ -80,24 +81,27 @@ def collect(run: Run) -> bool:
 
 
 def withdraw(run: Run) -> None:
-    """Cancel the rechecks that have not begun."""
+    """Cancel the rechecks that have not begun, since the rollout is aborted."""
     for target in _in_recheck(run):
-        if target.orders.recheck:
-            rollout_target.cancel_unless_begun(run, target, target.orders.recheck)
-        else:
+        if not target.orders.recheck:
+            _miss(run, target, ABORTED)
+        elif rollout_target.cancel_unless_begun(run, target, target.orders.recheck):
             _end(run, target)
+    leave_out(run, ABORTED)
+
+
+def leave_out(run: Run, reason: str) -> None:
+    """Give a warning to each target that lacks its recheck, if a rollout ends before it has ordered them."""
+    if run.ring.recheck != "placed":
+        for target in _due(run, run.now):
+            if not target.orders.recheck:
+                _miss(run, target, reason)
 
 
 def results(tx: Tx, targets: Sequence[Target]) -> dict[TargetId, bool]:
     """Return whether each target was rechecked; empty if none was. One whose last check was recent needed none."""
-    ended = {one.orders.recheck: one for one in targets if one.orders.recheck and one.waiting_since is None}
-    # A verdict has no warning for a recheck that an admin has withdrawn.
-    rechecked = {
-        ended[key].place
-        for key, order in order_store.get_many(tx, list(ended)).items()
-        if order.outcome != Outcome.CANCELLED
-        if not rollout_verdict.of(ended[key]).reason("not_rechecked", "health_unknown")
-    }
+    ended = [one for one in targets if one.orders.recheck and one.waiting_since is None]
+    rechecked = {one.place for one in ended if not rollout_verdict.of(one).reason("not_rechecked", "health_unknown")}
     if not rechecked:
         return {}
     orders = order_store.get_many(tx, [key for target in targets for key in target.orders.ids()])
@@ -131,6 +135,16 @@ def _end(run: Run, target: Target) -> None:
     transition.change(run, target, replace(target, waiting_since=None))
 
 
+def _miss(run: Run, target: Target, reason: str) -> None:
+    """End a recheck that has got no order. The result of an earlier recheck stands."""
+    target.waiting_since = None
+    rollout_verdict.save(run.tx, run.request, target, run.progress.rings[target.ring].accept, no_recheck=reason)
+
+
+def _fleet(run: Run) -> Availability:
+    return Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
+
+
 def _place_next(run: Run, targets: Sequence[Target]) -> None:
     """Order the rechecks for which node and cluster have room; hundreds that queue would all ask again and again.
 
@@ -140,7 +154,7 @@ def _place_next(run: Run, targets: Sequence[Target]) -> None:
     if not waiting:
         return
     bounds = order_capacity.stored_bounds(run.tx)
-    fleet = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
+    fleet = _fleet(run)
     taken = Counter(limit for target in targets if target.orders.recheck for limit in limits.of(target, (), bounds))
     queued = Counter[str]()
     overdue = run.now - timedelta(seconds=run.request.wait_seconds)
@@ -148,29 +162,39 @@ def _place_next(run: Run, targets: Sequence[Target]) -> None:
         own = limits.of(target, (), bounds)
         if (target.waiting_since or EPOCH) > overdue and any(taken[limit] >= limit.size for limit in own):
             continue
-        machine = fleet.find(target.place)
-        queued[target.node] += 1
-        if machine is None or not _can_check(run, fleet, target, machine):
-            _end(run, target)
-        elif _place(run, target, machine, attempt=0, delay=PER_TARGET * queued[target.node]):
+        if _order(run, fleet, target, queued):
             taken.update(own)
-        else:
-            _end(run, target)
 
 
-def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay: timedelta) -> bool:
-    """Order a recheck, and return whether that was possible; if not, the verdict stands on the earlier checks."""
+def _order(run: Run, fleet: Availability, target: Target, queued: Counter[str]) -> bool:
+    """Order the recheck of a target, or record why it gets none; return whether it was ordered."""
+    machine = fleet.find(target.place)
+    if machine is None:
+        obstacle = transition.GONE
+    elif machine.guest is not None and run.request.policy.start_stopped and fleet.down_reason(machine) == "stopped":
+        _end(run, target)  # it has run only for its patch
+        return False
+    elif not (obstacle := _obstacle(run, target, machine)):
+        queued[machine.node] += 1
+        obstacle = _place(run, target, machine, attempt=0, delay=PER_TARGET * queued[machine.node])
+    if obstacle:
+        _miss(run, target, obstacle)
+    return not obstacle
+
+
+def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay: timedelta) -> str:
+    """Order a recheck; return the reason if it is refused."""
     try:
         child = verification.draft_recheck(run, target, machine)
-    except (Conflict, NoScriptForTarget, NotFound, ValidationFailed):
-        return False
+    except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
+        return error.message
     child = child.with_request(replace(child.spec, attempt=attempt))
     expires_at = run.now + timedelta(seconds=run.request.wait_seconds) + delay
     lifecycle.create(run.tx, replace(child, parent_id=run.order.id, expires_at=expires_at))
     target.orders = replace(target.orders, recheck=child.id)
     target.waiting_since = run.now
     rollout_store.save_target(run.tx, target)
-    return True
+    return ""
 
 
 def _repeat(run: Run, target: Target) -> bool:
@@ -187,31 +211,35 @@ def _repeat(run: Run, target: Target) -> bool:
     if not retry.is_due(run, target, order, follows):
         retry.ask_for_reading(run, target)
         return True
-    machine = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now).find(target.place)
+    machine = _fleet(run).find(target.place)
     if machine is None or not verification.can_compare(run, target, machine):
         return False
-    return _place(run, target, machine, attempt=order.spec.attempt + 1, delay=PER_TARGET)
+    return not _place(run, target, machine, attempt=order.spec.attempt + 1, delay=PER_TARGET)
 
 
-def _candidates(run: Run, checked_before: datetime) -> Iterator[tuple[Target, Candidate]]:
-    """Yield the targets that were changed tonight and count as healthy, if their nodes can compare them."""
+def _due(run: Run, checked_before: datetime) -> Iterator[Target]:
+    """Yield the targets that were changed and count as healthy, and whose patch has had a health check."""
     if not run.request.recheck_minutes:
         return
     excused = blame.left_failing(run)
     targets = [one for one in rollout_store.changed_and_passed(run.tx, run.order.id) if one.place not in excused]
     orders = order_store.get_many(run.tx, [key for target in targets for key in target.orders.ids()])
     ends = {key: order.finished_at or run.now for key, order in orders.items()}
-    fleet = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
     taken_over = _patched_by_others(run) if targets else {}
     for target in targets:
         patched_at = ends.get(target.orders.patch, EPOCH)
-        if patched_at < run.now - verification.SAME_NIGHT or patched_at < taken_over.get(target.place, EPOCH):
+        was_checked_again = target.orders.recheck or run.progress.rings[target.ring].baked
+        if (was_checked_again and _is_old(run, patched_at)) or patched_at < taken_over.get(target.place, EPOCH):
             continue
         if any(ends.get(key, EPOCH) > checked_before for key in target.orders.ids()):
             continue
-        machine = fleet.find(target.place)
-        if machine and _can_check(run, fleet, target, machine):
-            yield target, machine
+        report = patch_store.read_report(run.tx, verification.baseline_patch(run, target))
+        if report.watch is not None:
+            yield target
+
+
+def _is_old(run: Run, patched_at: datetime) -> bool:
+    return patched_at < run.now - verification.SAME_NIGHT
 
 
 def _patched_by_others(run: Run) -> dict[TargetId, datetime]:
@@ -225,15 +253,16 @@ def _patched_by_others(run: Run) -> dict[TargetId, datetime]:
     return found
 
 
-def _can_check(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:
-    return verification.can_compare(run, target, machine) and not _may_be_off(run, fleet, target, machine)
-
-
-def _may_be_off(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:
-    """Return whether a guest need not run now: a backup may stop it, and it may have run only for its patch."""
-    if machine.guest is None:
-        return False
-    # A snapshot stops nothing, and the last inventory may still show that of the patch.
-    if any(one.vmid == machine.guest.vmid and "snapshot" not in one.lock for one in run.locked_guests(target.scope)):
-        return True
-    return run.request.policy.start_stopped and fleet.down_reason(machine) == "stopped"
+def _obstacle(run: Run, target: Target, machine: Candidate) -> str:
+    """Return why a target cannot be compared with its state before the patch now; empty if it can."""
+    if _is_old(run, verification.ended_at(run, target.orders.patch)):
+        return "Too much time has passed since the patch."
+    if machine.agent is None:
+        return "Its node has no agent."
+    if not verification.can_compare(run, target, machine):
+        return "The agent of its node cannot compare it with its state before the patch."
+    # A backup may stop a guest. A snapshot does not, and the last inventory may still show that of the patch.
+    for one in run.locked_guests(target.scope) if machine.guest else ():
+        if machine.guest and one.vmid == machine.guest.vmid and "snapshot" not in one.lock:
+            return f"The guest was locked ({one.lock})."
+    return ""

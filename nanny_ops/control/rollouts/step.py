@@ -388,6 +388,7 @@ def _finish_ring(run: Run) -> datetime | None:
         ring.recheck = "due"
         progress.bake_until = recheck.time_of(run)
         return run.now
+    recheck.leave_out(run, "The last ring was skipped.")
     _complete(run)
     return None
 

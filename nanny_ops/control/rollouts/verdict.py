@@ -30,12 +30,16 @@ def of_troubled(tx: Tx, rollout_id: str) -> list[TargetVerdict]:
     return [patch_verdict.read(stored) for stored in rollout_store.verdicts_at(tx, rollout_id, levels)]
 
 
-def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] = ()) -> None:
+def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] = (), *, no_recheck: str = "") -> None:
     """Judge a target and write it. It fails if it is degraded or unknown after a step.
 
-    ``accepted`` are the outcomes that its ring counts as success.
+    ``accepted`` are the outcomes that its ring counts as success. ``no_recheck`` says why its recheck was not ordered;
+    the verdict keeps that until the target gets another order.
     """
-    verdict = _judge(tx, terms, target)
+    if target.state not in {"pending", "running"} and not target.orders.recheck:
+        earlier = of(target).reason("not_rechecked")
+        no_recheck = no_recheck or (earlier.detail if earlier else "")
+    verdict = _judge(tx, terms, target, no_recheck)
     accepted = {*accepted, Outcome.QUARANTINED}  # it goes on with that outcome only if the damage is older
     goes_on = target.state == "succeeded" or (target.state, target.step) == ("pending", "reboot")
     stops = any(reason.entry.level in DOWN and reason.code not in accepted for reason in verdict.reasons)
@@ -66,10 +70,10 @@ def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, r
     rollout_store.change_pending(tx, rollout_id, last_ring, state="skipped", reason=reason, verdict=skipped)
 
 
-def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
+def _judge(tx: Tx, terms: RolloutTerms, target: Target, no_recheck: str = "") -> TargetVerdict:
     outcome = target.outcome or ""
     facts = Facts(reboot_rule=terms.reboot, state=target.state, step=target.step, outcome=outcome, reason=target.reason)
-    facts = repair_result.added_to(tx, target.orders, facts)
+    facts = repair_result.added_to(tx, target.orders, replace(facts, recheck_obstacle=no_recheck))
     if target.orders.failed_check:
         facts = replace(facts, awaits="check" if target.orders.rollback else "rollback")
     verdict = patch_verdict.judge_target(tx, target.team_id, target.orders.to_stored(), facts)

@@ -176,6 +176,8 @@ class Facts:
     undo: OrderFacts | None = None
     #: The dry run that has looked once more before the report.
     recheck: OrderFacts | None = None
+    #: Why a recheck that was due has no order.
+    recheck_obstacle: str = ""
     #: Of a single order: whether a parent has placed it, which then answers for the reboot.
     has_parent: bool = False
     reboot_rule: str = "never"
@@ -309,6 +311,10 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     yield from _of_later_steps(facts, patch)
     if facts.recheck is not None and facts.recheck.status not in OPEN:
         yield from _of_recheck(facts.recheck, patch)
+    elif facts.recheck_obstacle:
+        yield _reason("not_rechecked", facts.recheck_obstacle)
+    if _lacks_check_after_reboot(facts, patch):
+        yield _reason("not_watched")
     if patch.unprotected:
         yield _reason("no_protection", patch.unprotected)
     if patch.outcome in _INSTALLED and (patch.applies or facts.state):
@@ -418,15 +424,29 @@ def _of_later_steps(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     elif facts.step == "patch":
         if state == "missed":
             yield _reason("wrong_kernel", facts.reason)
-    elif state == "skipped" and facts.step == "probe":
+    elif state in {"skipped", "missed"} and facts.step == "probe":
         yield _reason("not_verified", facts.reason)
     elif state == "failed" and facts.outcome not in GOOD:
         yield from _of_later_failure(facts, patch)
 
 
+def _lacks_check_after_reboot(facts: Facts, patch: OrderFacts) -> bool:
+    """Return whether the node has left its watch to after the reboot, and no check has made up for that."""
+    report, reboot = patch.report, facts.reboot
+    if report.watch is None or (facts.probe is not None and facts.probe.report.watch is not None):
+        return False
+    if _was_rebooted(facts):
+        return facts.state == "succeeded"
+    # It watches at once if it expects no reboot, and also the server of a storage.
+    if report.cautions_of(NEXT_BOOT) or report.found == "stopped" or report.served_storages:
+        return False
+    is_refused = facts.state == "failed" and reboot is not None and step_end.was_prevented(reboot.end)
+    return facts.step == "reboot" and (is_refused or facts.state in {"missed", "skipped"})
+
+
 def _of_recheck(recheck: OrderFacts, patch: OrderFacts) -> Iterator[VerdictReason]:
     """Yield what a recheck has found beside its comparison of services, or why it has not compared them."""
-    if recheck.report.watch is None and recheck.outcome != Outcome.CANCELLED:
+    if recheck.report.watch is None:
         yield _reason("not_rechecked", recheck.reason if recheck.outcome not in GOOD else "")
     if (watch := recheck.report.watch) and watch.restarted and watch.result == "healthy":
         yield _reason("restarted_later", names=watch.restarted)
@@ -470,9 +490,6 @@ def _of_reboot(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
             yield _reason("next_boot", refused.reason)
         else:
             yield _reason("reboot_required", facts.reason, report.reboot_why)
-        # The node has left its watch to after the reboot; it watches the server of a storage at once.
-        if report.watch is not None and facts.probe is None and not report.served_storages:
-            yield _reason("not_watched")
     elif report.reboot_required:
         yield _reason("reboot_required", names=report.reboot_why)
     elif waiting := _waiting_for_reboot(report):

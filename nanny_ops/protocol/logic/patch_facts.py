@@ -268,9 +268,11 @@ def in_detail(facts: Facts, report: PatchReport, verdict: TargetVerdict, *, is_d
 
 
 def agreeing_with(facts: Facts, verdict: TargetVerdict) -> Facts:
-    """Return the facts without a passed health check that a later result has overruled."""
+    """Return the facts without a passed health check that a later result has overruled, or that is incomplete."""
     # After a lasting failure, a health check compares the guest with a state that already had the failure.
     is_overruled = verdict.level in DOWN or verdict.has_lasting_failure
+    if verdict.reason("not_rechecked", "not_watched", "not_verified"):
+        facts = without(facts, "checked", "probed", "not_rechecked")
     return without(facts, "checked", "probed", "no_health_check") if is_overruled else facts
 
 

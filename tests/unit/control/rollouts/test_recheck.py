@@ -1,15 +1,18 @@
 """Before the report each changed target is checked once more; what has failed by then is not rolled back."""
 
+from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
 import pytest
 
 from nanny_ops.control.failures import carried_baseline
+from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.protocol.patch_report import Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
+from tests.unit.control.documents.test_corpus import ADMIN
 from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS, HEALTHY, WATCHED, codes, watch_all
 from tests.unit.control.rollouts.test_careful import report_of
 from tests.unit.control.rollouts.test_concurrency import FROM_SIX, configure
@@ -119,7 +122,48 @@ def test_a_guest_that_a_backup_has_locked_is_left_out(sim: SimulatedFleet) -> No
     sim.report("db", lock="backup")
     sim.run()
     assert "db" not in sim.begun("dry-run")
-    assert sim.get(key).verdict_counts == {"success": 6}
+    assert (sim.get(key).verdict_counts, codes(sim, key, "db")) == ({"warning": 1, "success": 5}, ["not_rechecked"])
+
+
+def revoke_agent(sim: SimulatedFleet, _key: str) -> None:
+    sim.database.write_now(lambda tx: agent_decision.revoke(tx, ADMIN, sim.machines["db"].node, sim.now))
+
+
+def pause_for_a_day(sim: SimulatedFleet, key: str) -> None:
+    sim.act(key, "pause")
+    sim.run(86_400)
+    sim.act(key, "resume")
+
+
+def abort_when_ordered(sim: SimulatedFleet, key: str) -> None:
+    sim.silent.update(("pve1", "pve2", "pve3"))
+    sim.run(600)
+    sim.act(key, "abort")
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("rings", [CANARY, FROM_SIX], ids=["fixed", "widening"])
+@pytest.mark.parametrize(
+    "hinder", [revoke_agent, pause_for_a_day, abort_when_ordered, lambda sim, key: sim.act(key, "abort")]
+)
+def test_a_second_check_that_has_not_run_has_not_passed(
+    sim: SimulatedFleet, rings: Any, hinder: Callable[[SimulatedFleet, str], None]
+) -> None:
+    key = sim.start(rings=rings, **TERMS)
+    sim.run(600)
+    hinder(sim, key)
+    sim.run()
+    assert (codes(sim, key, "db"), is_over(sim, key)) == (["not_rechecked"], True)
+    assert "db" not in with_fact(sim, key, "checked")
+    assert "Nothing needs attention" not in " ".join(report_of(sim, key).lead)
+
+
+def test_a_skipped_last_ring_leaves_the_second_check_of_the_canary_out(sim: SimulatedFleet) -> None:
+    key = sim.start(rings=CANARY, **TERMS)
+    sim.run(90)
+    sim.act(key, "skip-ring")
+    sim.run()
+    assert codes(sim, key, "test") == ["not_rechecked"]
 
 
 def test_a_guest_whose_last_inventory_shows_its_snapshot_is_checked_again(sim: SimulatedFleet) -> None:
@@ -169,9 +213,7 @@ def test_the_report_says_which_guest_was_not_checked_again(sim: SimulatedFleet) 
     sim.run()
     report = report_of(sim, key)
     assert [target.name for target in report.targets if "rechecked" not in target.facts] == ["db"]
-    assert "Safeguards: health check not repeated before this report" in next(
-        t.notes for t in report.targets if t.name == "db"
-    )
+    assert "did not run: the guest was locked (backup)." in sim.targets(key)["db"].verdict.summary()
 
 
 def test_the_report_does_not_miss_the_recheck_of_a_guest_that_was_just_checked(sim: SimulatedFleet) -> None:

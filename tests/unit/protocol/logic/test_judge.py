@@ -229,3 +229,13 @@ def test_the_worst_reason_gives_the_level_and_no_later_order_makes_a_failed_patc
         levels = [reason.entry.level for reason in verdict.reasons]
         assert verdict.level == min(levels, key=worst_first.index, default="success")
         assert patch.outcome in LEVELS["success"].split() or verdict.level not in {"success", "warning"}
+
+
+@pytest.mark.parametrize(
+    ("probe", "expected"),
+    [(None, ["not_watched"]), (order(0), ["not_watched"]), (order(0, watch=Watch(result="healthy")), [])],
+    ids=["no check", "no comparison", "compared"],
+)
+def test_a_reboot_needs_its_own_health_check(probe: OrderFacts | None, expected: list[str]) -> None:
+    patch = order(watch=Watch(result="healthy"), reboot_required=True)
+    assert codes(patch=patch, reboot=OrderFacts(), probe=probe, state="succeeded", step="probe") == expected
