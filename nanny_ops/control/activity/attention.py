@@ -86,8 +86,8 @@ class GuestCounts:
         self.with_source_fault = [entry for entry in guests if entry.update_status.kept.has_source_fault]
         self.unreported = [entry for entry in guests if entry.status == "unknown"]
         self.unchecked = [one for one in by_updates["unknown"] if not one.update_status.kept.has_source_fault]
-        self.reboot_ids = [entry.guest.id for entry in guests if entry.needs_reboot]
-        self.reboots = len(self.reboot_ids)
+        self.to_reboot = [entry for entry in guests if entry.needs_reboot]
+        self.reboots = len(self.to_reboot)
 
     def without(self, ids: Collection[str]) -> "GuestCounts":
         """Return the counts without some guests."""
@@ -450,7 +450,8 @@ def _kernel_pins(fleet: Overview) -> Iterator[Item]:
 def _reboots(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     if guests.reboots:
         title = f"Reboot required for {counted(guests.reboots, 'guest')}"
-        yield Item("warn", f"{GUESTS}?updates=reboot", title, about=guests.reboot_ids)
+        ids = [entry.guest.id for entry in guests.to_reboot]
+        yield Item("warn", f"{GUESTS}?updates=reboot", title, f"Reboot {_names(guests.to_reboot)}.", about=ids)
     if hosts := [key for key, host in fleet.hosts.items() if host.brief["restart_required"]]:
         yield Item("warn", AGENTS, f"Reboot required for {counted(len(hosts), 'host')}", about=hosts)
     items = []
