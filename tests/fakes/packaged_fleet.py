@@ -107,6 +107,8 @@ class Guest:
     #: Its pin file, and whether its node may add to that.
     pins: list[str] = field(default_factory=list)
     takes_pins: bool = True
+    #: The pins that its node remembers, after a rollback has removed them.
+    lost_pins: list[str] = field(default_factory=list)
     #: The holds in its pin file, and whether its agent knows those.
     holds: dict[str, bool] = field(default_factory=dict)
     takes_holds: bool = True
@@ -225,7 +227,7 @@ class PackagedFleet(ScheduledFleet):
             guest = self.guests[job.machine.name]
             if job.order.kind == "unpin":
                 begun = order_store.find(tx, job.order.id) or job.order  # its start may have changed the list
-                guest.pins = [pin for pin in guest.pins if pin in begun.request["keep"]]
+                guest.pins = [pin for pin in sorted({*guest.pins, *guest.lost_pins}) if pin in begun.request["keep"]]
                 guest.holds = dict.fromkeys(begun.request["holds"], True) if guest.takes_holds else {}
             elif job.order.parent_id is None:
                 guest.pins = sorted(f"{name}={number}" for name, number in guest.has.items() if number > 1)

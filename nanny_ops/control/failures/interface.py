@@ -36,6 +36,7 @@ from nanny_ops.control.failures.suspect_ranking import SuspectRanking
 from nanny_ops.control.failures.target_damage import Damage
 from nanny_ops.control.failures.undone_downgrade import reopen_after_check, reopen_after_rollback
 from nanny_ops.control.failures.undone_patch import (
+    after_restore,
     ask_for_rollbacks,
     hold_downgraded_versions,
     hold_rolled_back_versions,
@@ -58,6 +59,7 @@ __all__ = [
     "KnownRegression",
     "OutsideRollback",
     "SuspectRanking",
+    "after_restore",
     "ask_for_rollbacks",
     "baseline_for_check",
     "baseline_to_keep",

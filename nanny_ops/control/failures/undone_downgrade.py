@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failures import failure_history, recent_updates, searches
+from nanny_ops.control.failures import failure_history, held_versions, recent_updates, searches
 from nanny_ops.control.failures.known_regression import KnownRegression
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
@@ -17,7 +17,7 @@ from nanny_ops.protocol.regression import FAILS, SuspectedUpdate
 
 
 def reopen_after_rollback(tx: Tx, place: TargetId, updates: Sequence[RecentUpdate]) -> None:
-    """End the target's holds of the versions that are back, and reopen their failures until a check ends them."""
+    """Reopen the failures of the versions that are back, until a check ends them. A faulty version stays held."""
     if updates and (status := patch_status_store.find(tx, *place)) is not None:
         _bring_back(tx, status, set(recent_updates.versions_of(*updates)), updates)
         recent_updates.remember_brought_back(tx, place, updates)
@@ -41,9 +41,9 @@ def _bring_back(tx: Tx, status: PatchStatus, versions: set[Version], updates: Se
     place = TargetId(status.scope, status.target)
     own = failure_history.at(tx, place)
     regressions = [one if versions.isdisjoint(one.likely) else _reopened(one, versions) for one in own.regressions]
-    table = own.versions.not_undone(versions)
-    # The evidence stays, so that other targets still skip these versions.
-    table = table.allowing(versions.intersection(table.held))
+    # Without evidence in its row, a version is held only while it is undone.
+    faulty = versions.intersection(own.held, held_versions.confirmed_by_downgrade(own))
+    table = own.versions.blaming(faulty, "confirmed").not_undone(versions)
     failure_history.put(tx, status, replace(own, regressions=regressions, versions=table))
     recent_updates.forget_downgrades(tx, place, updates)
 

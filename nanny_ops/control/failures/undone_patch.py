@@ -17,8 +17,9 @@ import msgspec
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
-from nanny_ops.control.failures import failure_history, outside_rollbacks
+from nanny_ops.control.failures import failure_history, held_versions, outside_rollbacks, recent_updates
 from nanny_ops.control.failures.outside_rollbacks import OutsideRollback
+from nanny_ops.control.failures.store.failure_history_store import FAILURE_HISTORY_KEY
 from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.fleet.installed import RECENT_PATCHES
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
@@ -29,6 +30,7 @@ from nanny_ops.control.patch_records import downgrade as patch_downgrade
 from nanny_ops.control.patch_records import image, updater
 from nanny_ops.control.patch_records.interface import is_release_upgrade
 from nanny_ops.control.patch_records.spec import PatchSpec
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.update_status import package, status_update
 from nanny_ops.control.update_status.package_pattern import first_match
 from nanny_ops.control.update_status.store import package_store
@@ -172,7 +174,7 @@ def hold_downgraded_versions(tx: Tx, order: StoredOrder, report: PatchReport | N
 
 
 def after_restore(tx: Tx, step: StoredOrder, versions: Collection[Version]) -> None:
-    """Notice again if an admin undoes these versions, which a search has downgraded and installed again."""
+    """Notice again if an admin undoes these versions, which a search or a rollback has brought back."""
     if not versions:
         return
     installed = set(versions) - _pending(tx, step)
@@ -184,11 +186,19 @@ def _unnoticed(tx: Tx, status: PatchStatus | None, patch: RecentPatch) -> list[P
     """Return the changes of a patch whose loss would be news.
 
     A patch that a check has found harmful has none: its rollback was advised, and its own suspects are held.
+    Nor has a patch whose faulty update a downgrade has found.
     """
     if patch.order_id in failure_history.of(status).harmful_patches:
         return []
-    ignored = set(patch.ignored)
-    return [one for one in _changes(tx, patch.order_id) if (one.name, one.version) not in ignored]
+    changes, ignored = _changes(tx, patch.order_id), set(patch.ignored)
+    if status is not None and status.body.get(FAILURE_HISTORY_KEY):
+        own = failure_history.at(tx, TargetId(status.scope, status.target))
+        faulty = {*own.versions.held_suspects, *held_versions.confirmed_by_downgrade(own)}.intersection(own.held)
+        # The changes lack what the patch itself has downgraded.
+        downgraded = patch_store.read_report(tx, patch.order_id).downgraded if faulty else []
+        if not {*_versions(changes), *recent_updates.versions_of(*downgraded)}.isdisjoint(faulty):
+            return []
+    return [one for one in changes if (one.name, one.version) not in ignored]
 
 
 def _mark_undone(tx: Tx, order: StoredOrder, patches: Sequence[RecentPatch]) -> None:

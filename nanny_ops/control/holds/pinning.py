@@ -39,6 +39,12 @@ class Pins:
     holds: dict[str, bool] = field(default_factory=dict)
     #: The holds of the last pin update and the version of its agent; another update with the same ones gives the same.
     asked: tuple[list[str], str] | None = None
+    #: The pins that have vanished without a patch or a pin update, as when a rollback restores an older pin file.
+    lost: list[str] = field(default_factory=list)
+
+    def after(self, before: "Pins") -> "Pins":
+        """Return them together with the earlier pins that they lack."""
+        return replace(self, lost=sorted({*before.seen, *before.lost}.difference(self.seen))[:MAX_PINS])
 
     def outlast(self, lasting: Collection[str]) -> bool:
         """Return whether a removal that keeps only the ``lasting`` versions may change the pins.
@@ -60,12 +66,13 @@ def wanted(tx: Tx, team_id: str, place: TargetId, spec: PatchSpec) -> list[str]:
 
 
 def held(tx: Tx, team_id: str, place: TargetId) -> list[str]:
-    """Return the versions that are held on a target, of the packages that have a pin there."""
+    """Return the versions that are held on a target, of the packages that have a pin there or have lost it."""
     return _of_pinned_packages(tx, place, skips.of(tx, team_id, place).lasting)
 
 
 def _of_pinned_packages(tx: Tx, place: TargetId, versions: Iterable[Version]) -> list[str]:
-    pinned = {pin.split("=")[0] for pin in at(tx, place).seen}
+    pins = at(tx, place)
+    pinned = {pin.split("=")[0] for pin in (*pins.seen, *pins.lost)}
     return _as_pins(one for one in versions if one[0] in pinned)
 
 
@@ -107,6 +114,8 @@ def remember(tx: Tx, place: TargetId, spec: PatchSpec, report: PatchReport | Non
         pins = replace(pins, ordered=spec.pins if pins.holds else spec.pins or None, settled=sorted(settled))
     elif pins.seen == before.seen:
         pins = replace(before, holds=pins.holds)
+    elif spec.mode == "dry-run":
+        pins = pins.after(before)
     if not report.rolled_back:
         pins = replace(pins, endangered=", ".join(caution.subject for caution in report.cautions_of(PIN_REMOVES)))
     is_as_left = pins.holds == before.holds and not pins.endangered

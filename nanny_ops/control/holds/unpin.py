@@ -1,4 +1,4 @@
-"""Orders that pin the holds of admins, and remove the pins that have ended; neither waits for a patch."""
+"""Orders that pin the holds of admins, restore lost pins, and remove ended pins; none of that waits for a patch."""
 
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, field, replace
@@ -220,7 +220,8 @@ def _with_outdated_pins(tx: Tx, team_id: str, now: datetime) -> Iterator[Candida
         if pins.removal_at is not None and not is_new and now - pins.removal_at < RETRY_AFTER:
             continue
         differs = pins.holds != dict.fromkeys(holds, True) or bool(holds and pins.endangered)
-        if (differs and (is_new or has_failed)) or _has_ended_pins(tx, team_id, subject):
+        has_lost = bool(pins.lost) and not set(pins.lost).isdisjoint(pinning.held(tx, team_id, subject.target.place))
+        if (differs and (is_new or has_failed)) or has_lost or _has_ended_pins(tx, team_id, subject):
             yield subject.target
 
 

@@ -15,7 +15,12 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failure_details import downgrade_offer
 from nanny_ops.control.failures import recent_updates
-from nanny_ops.control.failures.interface import hold_rolled_back_versions, installed_since, reopen_after_rollback
+from nanny_ops.control.failures.interface import (
+    after_restore,
+    hold_rolled_back_versions,
+    installed_since,
+    reopen_after_rollback,
+)
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet import missing_agent, own_machine, snapshot, snapshot_status
 from nanny_ops.control.fleet import readiness as fleet_readiness
@@ -143,6 +148,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         record_rollback(tx, order, order.request_as(RollbackSpec).snapshot, is_done=order.outcome in DONE)
         scope, target = status_update.place(tx, order)
         row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
+        pins = pinning.at(tx, TargetId(scope, target))
         if (kept := patch_status_store.find(tx, scope, target)) is not None:
             body = {**kept.body, fleet_installed.KEY: None, fleet_installed.CHECK_DUE: True}
             body.pop(PINS_KEY, None)
@@ -152,12 +158,14 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             unread = replace(kept, looked_at=None, tried_at=None, trouble=fleet_installed.UNREAD, trouble_outcome=None)
             patch_status_store.put(tx, replace(unread, body=body))
         undoing = _undoing(tx, row, now)
-        package.forget_since(tx, order, [name for name, _ in recent_updates.versions_of(*undoing.downgrades)])
-        pinning.store(tx, TargetId(scope, target), pinning.Pins(from_output(result.output)))
+        brought_back = recent_updates.versions_of(*undoing.downgrades)
+        package.forget_since(tx, order, [name for name, _ in brought_back])
+        pinning.store(tx, TargetId(scope, target), pinning.Pins(from_output(result.output)).after(pins))
         if row is not None:
             advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None:
             reopen_after_rollback(tx, TargetId(scope, target), undoing.downgrades)
+            after_restore(tx, order, brought_back)
             hold_rolled_back_versions(tx, order, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None and row.state in (*snapshot_store.MANAGED_STATES, "gone"):
             snapshot.mark(tx, row, "rolled_back", now, reason="")
@@ -325,7 +333,10 @@ def _undoing(tx: Tx, row: snapshot_store.Snapshot | None, now: datetime) -> _Und
     updates = installed_since(tx, status, since, now)
     downgraded = [one.update for one in recent_updates.record_of(status).downgraded if one.at >= since]
     # An update that came after the snapshot is not in it, whether or not it was downgraded since.
-    return _Undoing(updates, [one for one in downgraded if not any(map(one.has, updates))])
+    # The list of a patch lacks the updates that the patch itself has downgraded.
+    patches = order_store.get_many(tx, [one.patch_id for one in downgraded])
+    later = {key for key, patch in patches.items() if (patch.finished_at or now) >= since}
+    return _Undoing(updates, [one for one in downgraded if not (one.patch_id in later or any(map(one.has, updates)))])
 
 
 def _effects(guest: Guest, updates: list[str]) -> list[str]:
@@ -341,7 +352,7 @@ def _effects(guest: Guest, updates: list[str]) -> list[str]:
         "The guest's configuration in Proxmox VE is rolled back too.",
         power.get(guest.status, "If the guest runs, it is shut down and started again."),
         f"The updates installed since the snapshot are undone{named}.",
-        "Recent updates are then held.",
+        "Recent updates are then held; if the faulty update is known, only that update is held.",
     ]
 
 

@@ -19,13 +19,16 @@ NAMED = 10
 def unpin(jobs_dir: Path, job: UnpinJob, target: Commands) -> JobResult:
     """Write the pins of the job's holds, remove all others that it does not keep, and return what the file has."""
     warnings: list[str] = []
-    content = Content(keep=job.keep, holds=job.holds, only_keeps_holds=job.forbids_pins)
+    record = Record(jobs_dir, job.vmid)
+    # Only a version that the target had pinned before, so that no order can keep a future fix away.
+    restored = [] if job.forbids_pins else sorted(set(job.keep).intersection(record.known()))
+    content = Content(add=restored, keep=job.keep, holds=job.holds, only_keeps_holds=job.forbids_pins)
     try:
         pins, holds = pin_file.write(target, content, warnings.append)
     except MachineError as error:
         return JobResult(outcome=Outcome.SCRIPT_FAILED.value, reason=f"The pins were not changed: {error.message}")
     with suppress(OSError):  # the next update check stores them too
-        Record(jobs_dir, job.vmid).note_seen([*pins, *holds])
+        record.note_seen([*pins, *holds])
     lists = {
         "These holds are pinned": [one for one in holds if holds[one]],
         "These holds are not pinned": [one for one in job.holds or () if not holds.get(one)],

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from sqlalchemy import select
+from sqlalchemy import or_, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.patch import upkeep
@@ -14,7 +14,7 @@ PINS_KEY = "pins"
 
 def teams(tx: Tx) -> list[str]:
     """Return the teams that have a target with pins."""
-    has_versions = upkeep.c.body[PINS_KEY, "seen", 0].as_string().is_not(None)
+    has_versions = or_(*(upkeep.c.body[PINS_KEY, name, 0].as_string().is_not(None) for name in ("seen", "lost")))
     query = (
         select(upkeep.c.team_id).where(has_versions | (upkeep.c.body[PINS_KEY, "holds"].as_string() != "{}")).distinct()
     )

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,10 +34,12 @@ class Settled(NamedTuple):
 
 
 def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pace: Pace) -> Settled:
-    """Write the pin file of a guest that has just been started; the snapshot may have restored pins that have ended."""
+    """Write the pin file of a guest that has just been started; that of the snapshot lacks the newer pins."""
     record = Record(jobs_dir, job.vmid)
-    content = record.after_rollback(job.operation_id)
-    if content is None or not (content.add or content.keep):
+    content = record.after_rollback(job.operation_id) or Content()
+    was_forbidden = bool(content.keep) and not content.add
+    content = replace(content, add=[*record.seen(), *content.add])
+    if not (content.add or content.keep):
         return Settled([], "")
     if job.forbids_pins:
         content = Content(keep=[*content.keep, *content.add])
@@ -49,7 +52,7 @@ def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pac
         record.note_seen(pins)
     remarks = [f"Pinned in the guest: {first_of(pins, NAMED)}."] if pins else []
     remarks += warnings
-    if not content.add:
+    if job.forbids_pins or was_forbidden:
         remarks.insert(0, FORBIDDEN if job.forbids_pins else WAS_FORBIDDEN)
     return Settled(pins, " ".join(remarks))
 

@@ -1,6 +1,7 @@
 """What the node remembers of each target's pins, in a folder beside the jobs.
 
 ``TARGET.txt`` has the pins that were last seen, which :mod:`nanny_ops.machine.remains` lists at an uninstall.
+``TARGET.known`` also has the earlier ones, which an order may restore after a rollback has removed them.
 ``TARGET.json`` has what to pin if an order rolls the last patches back, so that such an order names no version.
 """
 
@@ -11,6 +12,7 @@ import msgspec
 
 from nanny_ops.machine.procedure.pins.pin_file import Content
 from nanny_ops.machine.system import atomic_file
+from nanny_ops.protocol.pins import MAX_PINS, is_exact
 
 FOLDER = "pins"
 MAX_PATCHES = 20
@@ -23,9 +25,20 @@ class Record:
         """Use the files of a guest, or without a VMID those of the host."""
         self._seen = jobs_dir.with_name(FOLDER) / f"{vmid or 'host'}.txt"
         self._patches = self._seen.with_suffix(".json")
+        self._known = self._seen.with_suffix(".known")
+
+    def seen(self) -> list[str]:
+        """Return the pins of versions that the target had at the last look."""
+        return _pins_in(self._seen)
+
+    def known(self) -> list[str]:
+        """Return those together with its earlier pins, the newest first."""
+        return list(dict.fromkeys([*self.seen(), *_pins_in(self._known)]))[:MAX_PINS]
 
     def note_seen(self, pins: Sequence[str]) -> None:
         """Store the pins that the target has. Raises OSError."""
+        if not set(pins).issuperset(self.seen()):
+            _write(self._known, " ".join(self.known()).encode())
         if pins:
             _write(self._seen, " ".join(pins).encode())
         else:
@@ -54,6 +67,13 @@ class Record:
             return msgspec.json.decode(self._patches.read_bytes(), type=list[tuple[str, Content]])
         except (OSError, msgspec.DecodeError):  # the next patch then brings the pins
             return []
+
+
+def _pins_in(path: Path) -> list[str]:
+    try:
+        return list(filter(is_exact, path.read_text(errors="replace").split()))
+    except OSError:  # the next patch then brings the pins
+        return []
 
 
 def _write(path: Path, content: bytes) -> None:

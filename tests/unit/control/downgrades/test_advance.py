@@ -13,6 +13,7 @@ from nanny_ops.control.downgrades import ending, parent_order
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.holds import held_suspects
 from nanny_ops.control.notifications import event_text
@@ -324,3 +325,28 @@ def test_a_playbook_may_name_a_pending_or_an_older_version(node: Node, version: 
     run = node.downgrade(f"nginx={version}")
     assert (run["outcome"], node.has) == ("nothing_to_do", ALL_NEW)
     assert run["warnings"][0].endswith("web1 has nginx=2.")
+
+
+def roll_back(node: Node, snapshot: str) -> None:
+    node.now += timedelta(minutes=5)
+    request = {"kind": "rollback", "agent_id": "a1", "vmid": 100, "snapshot": snapshot}
+    order = node.http.post("/api/orders", json=request).raise_for_status().json()
+    node.begin(order).raise_for_status()
+    node.http.post(f"/api/orders/{order['id']}/result", json={"outcome": "ok", "claim": "c"}).raise_for_status()
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("is_search", [False, True])
+@pytest.mark.parametrize("undoes_downgrade", [False, True])
+def test_the_faulty_version_is_held_after_each_way_back_to_before_its_patch(
+    node: Node, is_search: bool, undoes_downgrade: bool
+) -> None:
+    node.monday("nginx")
+    node.now += timedelta(minutes=5)
+    node.downgrade(*["nginx"] * (not is_search), search=is_search)
+    of_patch, of_downgrade, *_ = sorted(one["name"] for one in node.http.get("/api/snapshots").json()["items"])
+    if undoes_downgrade:
+        roll_back(node, of_downgrade)
+    roll_back(node, of_patch)
+    (history,) = node.write(lambda tx: failure_history.of_team(tx, DEFAULT)).values()
+    assert [name for name, _ in history.held] == ["nginx"]

@@ -8,10 +8,14 @@ import pytest
 
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.failure_details import target_details
+from nanny_ops.control.holds import unpin
 from nanny_ops.control.notifications import step_event
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.protocol.patch import PatchOperation
+from nanny_ops.protocol.rollback import RollbackRequest
 from nanny_ops.protocol.rollout import RolloutTarget
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -246,3 +250,29 @@ def test_any_failure_ends_with_a_working_guest_after_at_most_one_rollback(
     shop = fleet.guests["shop"]
     assert (shop.is_healthy, shop.bad, state(fleet)) == (True, [], "works")
     assert len(shop.rollbacks) == bool(shop.irreversible.intersection(faulty))
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("traits", [{}, {"names_suspects": False}], ids=["downgrade", "search"])
+@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.parametrize("is_ordered", [True, False], ids=["ordered", "in Proxmox VE"])
+def test_after_a_rollback_of_a_repaired_patch_only_the_faulty_update_is_held_and_pinned(
+    database: Database, now: datetime, is_ordered: bool, moment: str, traits: dict[str, Any]
+) -> None:
+    fleet = fleet_of(database, now, fails_at=moment, **traits)
+    target, shop = night(fleet), fleet.guests["shop"]
+    shop.lost_pins, shop.pins = shop.pins, []
+    if is_ordered:
+        report = database.read_now(lambda tx: patch_store.read_report(tx, target.orders["patch"]))
+        machine = fleet.machines["shop"]
+        request = RollbackRequest(agent_id=machine.node, vmid=machine.vmid, snapshot=report.snapshot_name())
+        fleet.call(order_service.place, "rollback", request, "")
+        fleet.run(600)
+    shop.has, shop.recent, shop.restorable = dict.fromkeys(ALL, 1), {}, {}
+    fleet.check()
+    fleet.run(0)
+    database.write_now(lambda tx: unpin.sweep(tx, fleet.now))
+    fleet.run(600)
+    assert (fleet.history("shop").held, shop.pins) == ([("b", "2")], ["b=2"])
+    fleet.night()
+    assert (fleet.pending(), shop.is_healthy) == ({"shop": ["b"]}, True)

@@ -38,6 +38,24 @@ def test_removal_keeps_only_the_listed_pins_and_adds_none(guest: Guest, tmp_path
     assert (guest.file.exists(), read_pins([tmp_path], [])) == (False, {})
 
 
+@pytest.mark.parametrize(("forbids_pins", "pins"), [(False, ["app=2"]), (True, [])])
+def test_a_pin_that_a_restore_has_removed_is_written_again(
+    guest: Guest, tmp_path: Path, forbids_pins: bool, pins: list[str]
+) -> None:
+    record = Record(tmp_path / "jobs", 100)
+    record.note_seen(["app=2"])
+    record.note_seen([])
+    assert (
+        unpin(tmp_path / "jobs", replace(JOB, keep=["app=2", "web=2"], forbids_pins=forbids_pins), guest).pins == pins
+    )
+
+
+def test_rollback_keeps_the_pins_that_are_newer_than_its_snapshot(guest: Guest, tmp_path: Path) -> None:
+    Record(tmp_path / "jobs", 100).note_seen(["app=2", "held*"])
+    settled = after_rollback.settle(tmp_path / "jobs", replace(ROLLBACK, forbids_pins=False), lambda: guest, Pace())
+    assert settled.pins == ["app=2"]
+
+
 def test_removal_fails_if_the_file_cannot_be_changed(guest: Guest, tmp_path: Path) -> None:
     guest.file.mkdir(parents=True)
     assert unpin(tmp_path / "jobs", JOB, guest).outcome == "script_failed"
