@@ -46,6 +46,8 @@ class RegressionOrder:
     patch_id: Name = ""
     #: The keys of the symptoms that a downgrade or a search tests. The node may repeat a failing request for them.
     tested: Annotated[list[Name], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+    #: The keys of the open symptoms that the admin has accepted. These expire, which otherwise only error lines do.
+    accepted: Annotated[list[Name], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
     #: When our own tasks have interrupted a guest that it uses, in seconds since 1970; errors then do not count.
     server_work: Annotated[list[tuple[Count, Count]], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
 

@@ -307,7 +307,9 @@ def _regression_plan(record: PatchRecord, before_patch: BeforePatch | None) -> R
     check = record.regression_check
     if check is None:
         return None
-    plan = RegressionPlan(alone=check.alone, tested=check.tested, server_work=check.server_work)
+    plan = RegressionPlan(
+        alone=check.alone, tested=check.tested, accepted=check.accepted, server_work=check.server_work
+    )
     if before_patch is not None and before_patch.is_rolled_back:
         return plan
     return replace(plan, patch_id=check.patch_id, carried=before_patch.baseline if before_patch else "")

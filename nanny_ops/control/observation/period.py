@@ -51,15 +51,14 @@ def of(status: PatchStatus | None) -> Period | None:
 def current(status: PatchStatus | None, now: datetime) -> Period | None:
     """Return the period of a target while it lasts: for a week, and then while a symptom is open.
 
-    A symptom that needs no attention is followed only while a search can still downgrade the updates.
+    An error line without a cause is followed only while a search can still downgrade the updates.
     """
     found = of(status)
     if found is None or now < found.patched_at + OBSERVATION_PERIOD - MARGIN:
         return found
-    known = failure_history.of(status).regressions
+    known = [one for one in failure_history.of(status).regressions if one.symptom.is_open]
     is_recent = now < found.patched_at + SAVED_FOR
-    is_open = any(one.symptom.is_open and (is_recent or one.is_regression or one.needs_attention) for one in known)
-    return found if is_open else None
+    return found if any(is_recent or one.is_regression or one.symptom.signal != "error_line" for one in known) else None
 
 
 def regression_check_for(tx: Tx, agent: Agent | None, place: TargetId, now: datetime) -> RegressionOrder | None:
@@ -69,7 +68,11 @@ def regression_check_for(tx: Tx, agent: Agent | None, place: TargetId, now: date
     status = patch_status_store.find(tx, *place)
     if status is None or (found := current(status, now)) is None:
         return None
-    return RegressionOrder(patch_id=found.patch_id, server_work=server_work.since(tx, status, found.patched_at, now))
+    return RegressionOrder(
+        patch_id=found.patch_id,
+        accepted=[one.symptom.key for one in failure_history.of(status).regressions if one.is_accepted],
+        server_work=server_work.since(tx, status, found.patched_at, now),
+    )
 
 
 def put(tx: Tx, place: TargetId, new: Period | None) -> None:

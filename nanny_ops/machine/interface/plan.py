@@ -64,6 +64,7 @@ class RegressionPlan:
     #: Whether logs may be read on the word of a carried state.
     may_read_logs: bool = False
     tested: list[str] = field(default_factory=list)
+    accepted: list[str] = field(default_factory=list)
     server_work: list[tuple[int, int]] = field(default_factory=list)
 
 

@@ -125,7 +125,9 @@ def _checked(
     may_read = plan.may_read_logs or not period.good_state.is_carried
     period, seen = read_logs(context.target, period, present.look, context.now(), unread, may_read=may_read)
     seen = replace(seen, symptoms=[*present.symptoms, *seen.symptoms], look=present.look, may_read_logs=may_read)
-    seen = replace(seen, stopped=present.stopped, unsettled=present.unsettled, tested=plan.tested)
+    seen = replace(
+        seen, stopped=present.stopped, unsettled=present.unsettled, tested=plan.tested, accepted=plan.accepted
+    )
     period = tracking.updated(context.target, period, seen, context.now(), unread)
     period, tested.keys = retest.judged(context, earlier, period, seen, unread)
     return period

@@ -28,7 +28,8 @@ from nanny_ops.protocol.regression import (
 )
 
 FOLDER = "observations"
-#: For how long a symptom is followed, and a file that no job writes is kept; a monthly job has run again by then.
+#: For how long an error line or an accepted symptom is followed, and a file that no job writes is kept.
+#: A monthly job has run again by then.
 KEPT = timedelta(days=35)
 #: The last daily check may come a day after the period's end, and is the first to see its last hours.
 OBSERVED = OBSERVATION_PERIOD + timedelta(days=1)

@@ -22,3 +22,5 @@ class Seen:
     unsettled: set[str] = field(default_factory=set)
     #: The keys of the symptoms that a downgrade or a search tests. Their return is no new failure.
     tested: list[str] = field(default_factory=list)
+    #: The keys of the symptoms that the admin has accepted.
+    accepted: list[str] = field(default_factory=list)

@@ -274,7 +274,7 @@ def _joined(context: JobContext, earlier: Period, new: Period) -> Period:
     except MachineError:  # the good state then stays, and the next check asks again
         stopped = set()
     losses = states.losses(earlier, before, stopped, health_baseline.unsteady(context, earlier.good_state))
-    if is_outdated or not (has_open_state or losses):
+    if not has_open_state and (is_outdated or not losses):  # else the next check would not miss what is lost
         period = replace(period, good_state=new.good_state, told=[])
     has_open_count = any(one.signal in COUNTED and one.signal != "error_line" for one in open_ones)
     if not has_open_count and (days := _next_good_days(context, earlier, new)):

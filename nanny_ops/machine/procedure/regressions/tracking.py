@@ -170,7 +170,8 @@ def _as_installed(
 
 def _state(period: Period, known: Regression, present: Regression | None, seen: Seen, now: datetime) -> str:
     time = seen.changes.time or now.timestamp()
-    if known.service in seen.stopped or time - (seconds(known.since) or time) > KEPT.total_seconds():
+    may_expire = known.signal == "error_line" or known.key in seen.accepted
+    if known.service in seen.stopped or (may_expire and time - (seconds(known.since) or time) > KEPT.total_seconds()):
         return ENDED
     if known.signal not in COUNTED:
         is_unsure = seen.look is None or not seen.unsettled.isdisjoint((known.subject, known.service))

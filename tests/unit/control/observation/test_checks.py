@@ -13,6 +13,7 @@ from nanny_ops.control.admin import retention
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import events
 from nanny_ops.control.failure_details import target_details
+from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import breaker_store, order_store
@@ -44,12 +45,21 @@ def test_checks_go_on_after_a_week_only_for_an_open_failure(sim: ObservedFleet, 
     assert [sim.wait(6 * 24), sim.wait(2 * 24)] == [1, later]
 
 
-@pytest.mark.parametrize(("signal", "later"), [("job", 0), ("service", 1), ("check", 1)])
-def test_checks_go_on_after_two_weeks_only_for_a_failure_that_needs_attention(
+@pytest.mark.parametrize(("signal", "later"), [("error_line", 0), ("job", 1), ("service", 1), ("check", 1)])
+def test_checks_go_on_after_two_weeks_for_each_failure_but_an_error_line(
     sim: ObservedFleet, signal: str, later: int
 ) -> None:
     sim.finds("shop", sim.symptom("shop", signal=signal))
-    assert [sim.wait(6 * 24), sim.wait(9 * 24)] == [1, later]
+    assert [sim.wait(6 * 24), sim.wait(9 * 24), sim.wait(60 * 24)] == [1, later, later]
+    assert len(sim.history("shop").failures) == later
+
+
+def test_a_check_tells_the_node_which_failures_the_admin_has_accepted(sim: ObservedFleet) -> None:
+    symptom = sim.symptom("shop", signal="service")
+    sim.sees("shop", symptom)
+    sim.database.write_now(lambda tx: failure_history.accept_failure(tx, SHOP, sim.now))
+    assert sim.wait(48) == 1
+    assert sim.jobs[-1].order.request["regression_check"]["accepted"] == [symptom.key]
 
 
 @pytest.mark.parametrize(("hours", "checks"), [(0, 0), (24, 1)])

@@ -41,6 +41,18 @@ def test_a_service_that_dies_by_day_is_named_with_its_update_and_is_not_started(
     assert guest.firm()[APP].state == ENDED
 
 
+@pytest.mark.safeguard
+@pytest.mark.parametrize("versions", [{}, {"other": "3"}], ids=["no patch", "later patch"])
+@pytest.mark.parametrize("is_accepted", [False, True])
+def test_only_a_passing_check_or_the_admin_ends_a_failure(guest: Guest, versions: dict, is_accepted: bool) -> None:
+    guest.after(10 * HOUR).state = "failed"
+    key = guest.firm()[APP].key
+    guest.after(60 * DAY).patch(**versions)
+    assert guest.firm()[APP].state == FAILS
+    guest.state = "failed" if is_accepted else "active"
+    assert [one.state for one in guest.after(DAY).check(accepted=[key] * is_accepted).regressions] == [ENDED]
+
+
 def test_a_restart_in_passing_is_no_regression(guest: Guest) -> None:
     guest.state, guest.back_at = "failed", guest.now() + 10
     assert guest.firm() == {}
