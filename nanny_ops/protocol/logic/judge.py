@@ -313,12 +313,12 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield from _of_recheck(facts.recheck, patch)
     elif facts.recheck_obstacle:
         yield _reason("not_rechecked", facts.recheck_obstacle)
-    if _lacks_check_after_reboot(facts, patch):
-        yield _reason("not_watched")
     if patch.unprotected:
         yield _reason("no_protection", patch.unprotected)
     if patch.outcome in _INSTALLED and (patch.applies or facts.state):
         yield from _of_reboot(facts, patch)
+        if _lacks_check_after_reboot(facts, patch):
+            yield _reason("not_watched")
         yield from _of_cautions(patch.report)
     if patch.outcome in _INSTALLED and patch.applies:
         yield from _of_rest(facts, patch)
@@ -436,7 +436,7 @@ def _lacks_check_after_reboot(facts: Facts, patch: OrderFacts) -> bool:
     if report.watch is None or (facts.probe is not None and facts.probe.report.watch is not None):
         return False
     if _was_rebooted(facts):
-        return facts.state == "succeeded"
+        return (facts.state, facts.step) == ("succeeded", "probe")  # a maintenance checks its node without that step
     # It watches at once if it expects no reboot, and also the server of a storage.
     if report.cautions_of(NEXT_BOOT) or report.found == "stopped" or report.served_storages:
         return False

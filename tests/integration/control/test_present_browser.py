@@ -138,16 +138,16 @@ def test_the_rollback_of_a_search_brings_the_failure_back(page: Page, node: Node
     expect(page.locator("main")).not_to_contain_text(re.compile("No known fault|a downgrade fixed"))
 
 
-def test_the_rollback_of_a_downgrade_leaves_no_hold(page: Page, node: Node) -> None:
+def test_the_rollback_of_a_downgrade_keeps_the_faulty_version_held(page: Page, node: Node) -> None:
     patched = dict(node.recent)
     node.downgrade("nginx")
     page.goto(WEB1)
     expect(page.locator("#holds")).to_contain_text("nginx")
     roll_web1_back(page, node, patched)
     dry_run(page, node)
-    expect(page.locator("#holds")).to_contain_text("No package is held")
+    expect(page.locator("#holds")).to_contain_text("No package is held")  # it lists only pending updates
     expect(page.locator("#story")).to_contain_text("/cart fails")
-    expect(page.locator("#story [data-field=held]")).to_have_count(0)
+    expect(page.locator("#story [data-field=held]")).to_contain_text("nginx")
 
 
 def test_the_overview_keeps_cause_and_hold_after_the_next_patch(page: Page, sim: PackagedFleet) -> None:

@@ -9,6 +9,8 @@ from nanny_ops.cli.operator.fleet import status
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.control.failure_details import target_details
 from nanny_ops.control.failures import failure_history
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.fleet.target_id import TargetId
 from tests.fakes.simulated_fleet import TEAM
 from tests.fakes.troubled_fleet import LOG_LINE, TroubledFleet
@@ -46,3 +48,9 @@ def test_status_neither_asks_to_hold_a_held_version_nor_counts_a_rollback_as_fai
     assert "hold the update that" not in text
     assert "hold proposals" not in text
     assert "orders in 24 h 1 completed, 1 rolled back" in text
+
+
+def test_status_names_the_guest_that_needs_a_reboot(sim: TroubledFleet) -> None:
+    status = PatchStatus(scope="c", target="lxc:100", team_id=TEAM, body={"reboot_required": True})
+    sim.database.write_now(lambda tx: patch_status_store.put(tx, status))
+    assert "Reboot shop." in said("status")
