@@ -9,7 +9,7 @@
    a pause; ``restrictions.py`` judges those two.
 4. A guest that an update has harmed lacks only that update in the morning, unless ``_is_search_limited`` holds and
    the report names it. No night rolls a guest back twice. A night leaves one snapshot, with the evening's packages,
-   and at most one kept state for each downgrade or rollback.
+   also the one to which it rolled back, and at most one kept state for each downgrade or rollback.
 5. Each write that a guest has acknowledged is in the guest, or in a snapshot or backup that a mail names.
 
 A guest is sound unless an update is harmful to it. No fault lasts longer than ten minutes, except those that
@@ -382,7 +382,8 @@ class Morning:
             return
         new = [one for name, one in guest.restore_points.items() if name not in self.before.snapshots]
         kept = len(guest.snapshots.keys() - self.before.snapshots) - len(new)
-        if len(new) > 1 or kept > self._rollbacks(guest) + sum(at >= self.before.at for at in guest.downgraded_at):
+        rollbacks, downgrades = self._rollbacks(guest), sum(at >= self.before.at for at in guest.downgraded_at)
+        if len(new) > 1 + rollbacks or kept > rollbacks + downgrades:
             yield Verdict.SNAPSHOTS_PILE_UP, f"{len(new)}, and {kept} kept states"
         versions = self.before.versions.get(guest.label)
         if self._installed(guest) and not any(one.disk.versions == versions for one in new):
