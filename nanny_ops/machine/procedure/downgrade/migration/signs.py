@@ -30,6 +30,7 @@ from nanny_ops.protocol import downgrade, updater
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import SavedEvidence
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: A line that reports a migration. "No migrations to apply" and "migration 12 is missing" do not.
 _LOGGED = re.compile(
@@ -154,7 +155,7 @@ def printed(stdout: bytes) -> dict[str, str]:
         if step := _STEP.match(line):
             package = next(filter(None, step.groups()), "")
         elif package and _reports_migration(line) and _ABOUT_DATA.search(line):
-            found.setdefault(package, f'The installation of {package} says: "{plain(line).strip()[:200]}"')
+            found.setdefault(package, f'The installation of {package} says: "{plain(masked_text(line)).strip()[:200]}"')
     return found
 
 
