@@ -8,9 +8,11 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import packages_or_none
 from nanny_ops.protocol.downgrade import ACTION, MAX_UPDATES, RecentUpdate
 from nanny_ops.protocol.image_name import as_package, is_image
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport
+from nanny_ops.protocol.remedies import DataCheck
 
 
 def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> PatchReport:
@@ -25,7 +27,7 @@ def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> 
         interrupted=search_step.interruption(context) or report.interrupted,
         recent_updates=_recent_updates(context, automatic.last_output(context) or stdout),
         downgraded=_downgraded(context, stdout),
-        data_check=context.journal.facts.data_check if context.plan.downgrade else None,
+        data_check=_data_check(context),
         cautions=[*report.cautions, *cautions][:MAX_STEPS],
         notes=[*report.notes, *(caution.text for caution in cautions)][:MAX_STEPS],
     )
@@ -47,6 +49,13 @@ def packages(context: JobContext, changes: Sequence[PackageChange]) -> list[Pack
         ]
     names = {package.name for update in context.journal.facts.downgraded for package in update.packages}
     return [one for one in changes if one.name not in names]
+
+
+def _data_check(context: JobContext) -> DataCheck | None:
+    """Return what is known of the data after a requested downgrade; None if that has changed nothing."""
+    end = step_end.named(context.journal.facts.end)
+    is_unchanged = context.plan.downgrade is None or (end is not None and step_end.changed_nothing(end))
+    return None if is_unchanged else context.journal.facts.data_check
 
 
 def _recent_updates(context: JobContext, stdout: bytes) -> list[RecentUpdate] | None:

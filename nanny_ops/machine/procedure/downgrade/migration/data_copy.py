@@ -14,6 +14,7 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.text.plural import first_of
 
 LAST_COPIES = "/var/cache/nanny-last-copies"
 #: The failed service is down meanwhile, so a copy has at most 1 GiB. It also leaves three quarters of the free space.
@@ -52,7 +53,7 @@ def make(context: JobContext, folders: Sequence[str]) -> str:
     (answer,) = target_query.run_queries(context.target, [query(copy, folders)])
     if answer.code != 0:
         why = "are too large for a copy" if answer.code == TOO_LARGE else "could not be copied"
-        raise StepFailed(Outcome.UNPROTECTED, f"The guest's data folders {why}.")
+        raise StepFailed(Outcome.UNPROTECTED, f"The guest's data folders {why}: {first_of(list(folders), 5)}.")
     return copy
 
 

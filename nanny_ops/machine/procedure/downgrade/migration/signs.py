@@ -239,6 +239,7 @@ def _store(context: JobContext, look: _Look) -> None:
 
 
 def _look_path(context: JobContext) -> Path:
+    """Return the file of the last list; a search that an earlier release has begun has its list there too."""
     return context.directory.parent.parent / RECORDS / f"{context.job.vmid}.search-data"
 
 

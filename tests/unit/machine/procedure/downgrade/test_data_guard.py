@@ -162,6 +162,7 @@ def test_a_guest_without_a_kept_state_or_a_copy_is_not_downgraded(guest: AptGues
     result = way(guest)
     assert not any(option.startswith("--downgrade=") for options in guest.options for option in options)
     assert (result.outcome in ("unprotected", "unhealthy"), "add a backup storage" in result.reason) == (True, True)
+    assert ("/var/lib/app" in result.reason, guest.report.data_check) == (True, None)
 
 
 def test_a_copy_of_the_folders_is_not_enough_for_a_vendors_release(guest: AptGuest, data: Data) -> None:
