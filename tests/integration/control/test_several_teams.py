@@ -12,6 +12,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator import main as operator
+from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.support.console_site import Reporter
@@ -101,7 +102,7 @@ def planned(plans: Any) -> list[set[str]]:
         ("patch web", [{"web"}]),
         ("patch kiosk web", [{"kiosk"}, {"web"}]),
         ("patch --guest kiosk,sql", [{"kiosk"}, {"sql"}]),
-        ("patch --guest kiosk,102", [{"kiosk", "mail"}, {"sql"}]),
+        ("--team default patch --guest kiosk,102", [{"kiosk", "mail"}]),
     ],
 )
 def test_each_team_gets_a_run_that_names_only_its_guests(site: Site, line: str, runs: list[set[str]]) -> None:
@@ -110,6 +111,12 @@ def test_each_team_gets_a_run_that_names_only_its_guests(site: Site, line: str, 
     if len(runs) > 1:
         for plan, foreign in zip(plans, reversed(GUESTS.values()), strict=True):
             assert [name for name in foreign if name in json.dumps(plan["request"])] == []
+
+
+@pytest.mark.parametrize("guests", ["101", "kiosk,102", "100-199"])
+def test_a_number_does_not_patch_the_guests_of_another_team(site: Site, guests: str) -> None:
+    with pytest.raises(ValidationFailed, match="teams default, other"):
+        site.run(f"patch --guest {guests} --yes")
 
 
 def test_the_exit_code_covers_all_teams(site: Site) -> None:
@@ -136,9 +143,9 @@ def test_a_paused_team_is_named_and_does_not_stop_the_others(site: Site) -> None
 
 
 def test_the_history_of_a_guest_has_no_row_of_its_twin(site: Site, tmp_path: Path) -> None:
-    site.run("patch --guest 101 --dry-run")
-    hashes = ",".join(plan["hash"] for plan in site.answer(f"patch --guest 101 {QUICK} --preview"))
-    assert len(site.answer(f"patch --guest 101 {QUICK} --plan {hashes}")) == 2
+    site.run("patch --guest kiosk,web --dry-run")
+    hashes = ",".join(plan["hash"] for plan in site.answer(f"patch --guest kiosk,web {QUICK} --preview"))
+    assert len(site.answer(f"patch --guest kiosk,web {QUICK} --plan {hashes}")) == 2
     for agent_id, (team, _) in site.agents.items():
         name = GUESTS[team][0]
         site.run(f"patch list --packages --guest {name} --output {tmp_path}/audit.csv")

@@ -61,7 +61,21 @@ def divide(client: Client, request: dict[str, Any], targets: list[Target]) -> li
                 warn(f"The team {team.name} is left out, because you are only a viewer there.")
             else:
                 runs.append(run)
+        _refuse_shared_numbers(runs)
     return runs if len(runs) > 1 else [TeamRun(runs[0].request if runs else request, targets)]
+
+
+def _refuse_shared_numbers(runs: Sequence[TeamRun]) -> None:
+    """Raise ValidationFailed if several runs select by one VMID or range: other teams' guests share it by chance."""
+    teams: dict[str, list[str]] = {}
+    for run in runs:
+        for number in {*run.request["select"].get("vmids", ()), *run.request["select"].get("ranges", ())}:
+            teams.setdefault(str(number), []).append(run.team)
+    if shared := next((number for number, own in teams.items() if len(own) > 1), None):
+        raise ValidationFailed(
+            f"--guest {shared} can mean guests of the teams {', '.join(teams[shared])}. "
+            "Name the guests, or choose a team with 'nanny-ops --team TEAM patch'."
+        )
 
 
 def _for_team(request: dict[str, Any], team_id: str) -> dict[str, Any]:
