@@ -21,6 +21,7 @@ from nanny_ops.control.fleet.store import inventory_store, patch_status_store, s
 from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.notifications import rule
 from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications.texts import state_change
 from nanny_ops.control.orders import leases
 from nanny_ops.control.patch_records.spec import PatchSpec
 from nanny_ops.control.patch_records.store import patch_store
@@ -126,7 +127,8 @@ def test_discarded_data_goes_three_days_after_the_reminder_of_its_ninetieth_day(
     assert on_node(name) in guest.swept(seconds=1)
     (reminder,) = guest.reminders()
     assert (reminder["name"], rule.severity(reminder)) == ("web1", "warning")
-    assert name in reminder["detail"]["reason"]
+    text = guest.write(lambda tx: state_change.describe(tx, reminder))
+    assert (text.title, name in text.lines[0]) == ("web1 on pve1: discarded data will be deleted", True)
 
 
 @pytest.mark.parametrize("seed", range(4))

@@ -89,6 +89,9 @@ def test_the_kept_state_is_listed_with_its_commands(
     page = sign_in_as(fleet, "operator").get("/console/guests/guest-100").text
     assert "<pre>mount &lt;kept&gt;</pre>" in page
     assert f"{row['id']}/rollback" not in page
+    assert "Remove the snapshots and kept states" in page
+    removal = {"method": "POST", "path": "/api/prunes", "body": {"guest_id": "guest-100", "keep": 0}}
+    assert "loses nanny-kept-1, which may be the only copy" in fleet.post("/api/losses", json=removal).text
 
 
 @pytest.mark.parametrize(("outcome", "reopened"), [("ok", ["CVE-2099-0002"]), ("blocked", [])])
