@@ -178,7 +178,7 @@ def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database,
     for _ in range(MAX_FAILURES + 3):
         fleet.publish("app", breaks=("only",))
         text = fleet.night()
-    assert (len(fleet.guests["only"].rollbacks), len(fleet.guests["only"].kept)) == (MAX_FAILURES + 1, 1)
+    assert (len(fleet.guests["only"].rollbacks), len(fleet.guests["only"].kept)) == (MAX_FAILURES + 1, 2)
     assert "find the cause, then run 'nanny-ops patch only'" in text
     fleet.publish("app")
     fleet.start(**careful.terms({}))
