@@ -248,7 +248,7 @@ def of_guest(guest: Any) -> ColumnElement[bool]:
     agent_id = events.c.payload[("record", "detail", "agent_id")].as_string()
     on_its_node = (agent_id == guest.reported_by) | (agent_id.is_(None) & (name == guest.name))
     in_its_place = ((cluster == guest.scope) | (cluster.is_(None) & on_its_node)) & (events.c.at >= guest.created_at)
-    return (events.c.object == f"{guest.kind}/{guest.vmid}") & ((key == guest.id) | ((key == "") & in_its_place))
+    return and_(events.c.object == f"{guest.kind}/{guest.vmid}", (key == guest.id) | ((key == "") & in_its_place))
 
 
 def last_at(tx: Tx, subject: str, kind: str, after: datetime, flag: str, *, value: bool) -> datetime | None:
