@@ -28,7 +28,7 @@ def upgrade() -> None:
         # NannyAgent refused a schedule that asked for either; the others keep its guests.
         was_bare = policy.get("protect", "none") == "none" and not policy.get("probes")
         request["policy"] = policy | gains | {"optional_safeguards": bool(gains) and was_bare}
-        added = [field for field in ("protect", "probes") if field in gains]
+        added: list[str] = [field for field in ("protect", "probes") if field in gains]
         if _would_begin_to_downgrade(request):
             if had_defaults:
                 request["policy"]["save_packages"], request["declined_downgrades"] = False, True
@@ -57,7 +57,7 @@ def _would_begin_to_downgrade(request: dict[str, Any]) -> bool:
     policy = request["policy"]
     if policy.get("auto_downgrade") is not False or request.get("maintenance") is not None:
         return False
-    return policy["mode"] == "apply" and policy.get("rollback") != "never" and policy.get("save_packages", True)
+    return bool(policy["mode"] == "apply" and policy.get("rollback") != "never" and policy.get("save_packages", True))
 
 
 def _had_defaults(request: dict[str, Any]) -> bool:
