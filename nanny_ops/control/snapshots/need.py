@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Literal
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.failures import failure_history
+from nanny_ops.control.failures import condition, failure_history
 from nanny_ops.control.failures.failure_history import FailureHistory
 from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.snapshot_status import listed_in
@@ -118,8 +118,8 @@ def _histories(tx: Tx, rows: Sequence[Snapshot]) -> Mapping[TargetId, FailureHis
 def _of_guest(tx: Tx, row: Snapshot, histories: Mapping[TargetId, FailureHistory]) -> Need | None:
     if (own := histories.get(TargetId(row.scope, row.target))) is None:
         return None
-    is_broken = own.damage is not None or own.is_hopeless
-    if not is_broken and (own.loss is not None or own.is_half_installed):
+    is_broken = condition.needs_repair_check(own) or condition.is_given_up(own)
+    if not is_broken and (condition.of(own).may_be_broken or own.is_half_installed):
         # Schedules still patch such a guest, so the snapshots of its later patches would pile up.
         maker = order_store.find(tx, row.operation_id or "")
         is_broken = row.kind == KEPT_STATE or maker is None or maker.created_at <= max(own.broken_at, own.lost_at)
