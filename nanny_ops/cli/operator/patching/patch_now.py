@@ -139,16 +139,8 @@ def now(
         if not (targets or quiet):
             patch_choice.explain(request["select"], request["policy"], installs=not dry_run)
         runs = _divide(client, request, targets, is_watched=is_watched)
-        start = (
-            partial(_preview, dry_run=dry_run)
-            if preview
-            else _look
-            if dry_run
-            else _patch
-            if is_watched
-            else _patch_unattended
-        )
-        code = start(client, runs, manner)
+        start = _look if dry_run else _patch if is_watched else _patch_unattended
+        code = _preview(client, runs, manner, dry_run=dry_run) if preview else start(client, runs, manner)
     if manner.results:
         is_list = len(manner.results) > 1 or (dry_run and not (preview or targets or (no_wait and not fail_on)))
         typer.echo(json.dumps(manner.results if is_list else manner.results[0], indent=2))

@@ -228,7 +228,9 @@ def test_a_guest_named_downgrade_is_patched_as_before_that_verb_existed(
 ) -> None:
     patched = []
     monkeypatch.setattr(patch_now, "connect", patch_downgrade.connect)
-    monkeypatch.setattr(patch_now, "_patch", lambda _, found, *_more: patched.extend(one.name for one in found))
+    monkeypatch.setattr(
+        patch_now, "_patch", lambda _, runs, _manner: patched.extend(one.name for one in runs[0].targets)
+    )
     command(words)
     assert patched == []
     renaming = guests.update().where(guests.c.vmid == 100).values(name="downgrade")
