@@ -407,8 +407,8 @@ unfixed_services() {
 # Print the packages whose update in this run is a security update. Alpine and Arch mark none, so each may be one.
 installed_fixes() { # list of changes
     ! $dry_run && [ -z "${downgrades:-}" ] && [ -s "$1" ] || return 0
-    awk -F '\t' -v manager="${manager:-}" '$5 == "true" || manager ~ /^(apk|pacman)$/ {
-        sub(/\.(i[3-6]86|x86_64(_v[2-4])?|aarch64|noarch)$/, "", $1); print $1 }' "$1"
+    awk -F '\t' -v manager="${manager:-}" "$awk_plain_name"'
+        $5 == "true" || manager ~ /^(apk|pacman)$/ { print plain_name($1) }' "$1"
 }
 
 # Say that a run is partial, and whether only because of its restarts: the probe "services" may see those come back.
