@@ -54,6 +54,7 @@ AGENT_FIELDS = {
     "recent_updates": None,
     "downgraded": [],
     "remedies": None,
+    "data_check": None,
     "kept_states": [],
     "cautions": [],
     "applications": None,
