@@ -83,7 +83,7 @@ def _about(body: Any) -> dict[str, Any]:
     details = (nested if isinstance(nested, dict) else body).get("details") if isinstance(body, dict) else None
     if not isinstance(details, dict):
         return {}
-    kinds = {"field": str, "warnings": list, "left_out": dict}
+    kinds = {"field": str, "warnings": list, "left_out": dict, "targets": int}
     return {name: details[name] for name, kind in kinds.items() if isinstance(details.get(name), kind)}
 
 

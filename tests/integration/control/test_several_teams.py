@@ -121,6 +121,7 @@ def test_a_number_does_not_patch_the_guests_of_another_team(site: Site, guests: 
 
 def test_the_exit_code_covers_all_teams(site: Site) -> None:
     assert site.run("patch --tag nothing --yes").exit_code == 1
+    assert site.run("patch --tag web --preview").exit_code == 0  # only one team has that tag
     done = site.run("patch --all --dry-run")
     assert (done.exit_code, done.stdout.count("libdefault"), done.stdout.count("libother")) == (0, 2, 2)
     site.failing = {"other"}
