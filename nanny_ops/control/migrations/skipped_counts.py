@@ -1,21 +1,31 @@
-"""Take what may be held out of the stored number of skipped updates; the holds in force are added when it is read."""
+"""Take the holds out of the stored number of skipped updates, since the holds in force are added when it is read."""
 
 from collections import Counter
 from dataclasses import replace
 
 from sqlalchemy import func, select
 
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.schedules import hold_list
+from nanny_ops.protocol.text import clock
 
 
 def without_holds(tx: Tx) -> None:
-    """Subtract the pending updates that were left because of a hold or a selection; they count while they are held."""
+    """Subtract the pending updates that were left because of a hold, or were not selected and are held now."""
+    skipped = hold_list.skipped(tx, team_store.every(tx), clock.now()).values()
+    held = {(row.agent_id, row.target, row.name) for rows in skipped for row in rows}
     scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
-    left = select(scope, agents.c.id, packages.c.target).join_from(packages, agents, packages.c.agent_id == agents.c.id)
+    left = select(scope, agents.c.id, packages.c.target, packages.c.name, packages.c.left_because)
+    left = left.join_from(packages, agents, packages.c.agent_id == agents.c.id)
     rows = tx.connection.execute(left.where(packages.c.left_because.in_(("exception", "not_selected"))))
-    counts = Counter((scope, patch_status_store.target_key(agent_id, target)) for scope, agent_id, target in rows)
+    counts = Counter(
+        (scope, patch_status_store.target_key(agent_id, target))
+        for scope, agent_id, target, name, why in rows
+        if why == "exception" or (agent_id, target, name) in held
+    )
     for place, count in counts.items():
         status = patch_status_store.find(tx, *place)
         if status is not None and status.body.get("left"):

@@ -205,14 +205,15 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
     return found
 
 
-def count_skipped(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, int]:
-    """Return the number of updates that only a hold keeps from each guest or agent's host, by its id."""
+def skipped(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[Package]]:
+    """Return the updates that only a hold keeps from each guest or agent's host, by its id."""
     return {
-        key: sum(
-            row.left_because in UNCOUNTED
-            and bool(first_match(row.name, [one.package for one in held if one.version in {"", None, row.candidate}]))
+        key: [
+            row
             for row in pending
-        )
+            if row.left_because in UNCOUNTED
+            and first_match(row.name, [one.package for one in held if one.version in {"", None, row.candidate}])
+        ]
         for team_id in teams
         for key, (held, pending) in _with_pending(tx, team_id, now).items()
     }

@@ -49,11 +49,11 @@ async def list_upkeep(
 
 def _with_holds(tx: Tx, person: Person, rows: list[UpkeepRow], now: datetime) -> list[UpkeepRow]:
     """Add the holds that are in force now, which the last check may not have known."""
-    sentences, counts = hold_list.sentences(tx, person.teams, now), hold_list.count_skipped(tx, person.teams, now)
+    sentences, held = hold_list.sentences(tx, person.teams, now), hold_list.skipped(tx, person.teams, now)
     found = []
     for row in rows:
         key = row.guest_id or row.agent_id or ""
-        left = None if row.left is None else row.left + counts.get(key, 0)
+        left = None if row.left is None else row.left + len(held.get(key, ()))
         found.append(replace(row, why=f"{sentences.get(key, '')} {row.why}".strip(), left=left))
     return found
 
