@@ -271,7 +271,9 @@ def agreeing_with(facts: Facts, verdict: TargetVerdict) -> Facts:
     """Return the facts without a passed health check that a later result has overruled, or that is incomplete."""
     # After a lasting failure, a health check compares the guest with a state that already had the failure.
     is_overruled = verdict.level in DOWN or verdict.has_lasting_failure
-    if verdict.reason("not_rechecked", "not_watched", "not_verified"):
+    # While the reboot is still to come, the check after the patch describes the guest as it runs.
+    lacks_reboot_check = verdict.reason("not_watched") and not verdict.reason("reboot_required")
+    if lacks_reboot_check or verdict.reason("not_rechecked", "not_verified"):
         facts = without(facts, "checked", "probed", "not_rechecked")
     return without(facts, "checked", "probed", "no_health_check") if is_overruled else facts
 
