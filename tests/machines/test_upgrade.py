@@ -84,7 +84,7 @@ def binds_of(version: str, new: Path, scratch: Path, *builds: tuple[str, ...]) -
     return {str(scratch / "old"): OLD, str(new): NEW, str(new_cluster.lend_curl(scratch / "curl")): new_cluster.CURL}
 
 
-def fill(plane: Shell) -> None:
+def fill(plane: Shell, version: str) -> None:
     """Give a control plane a patch, a hold, a token and a setting."""
     until(
         lambda: FIRST in [guest["vmid"] for guest in plane.ask("guest list")],
@@ -92,9 +92,12 @@ def fill(plane: Shell) -> None:
         seconds=REPORT,
         pause=3,
     )
+    patch, hold = f"patch {FIRST} --yes --no-reboot", "hold"
+    if list(released.RELEASED).index(version) < list(released.RELEASED).index("0.10.0"):
+        patch, hold = f"patch run --guest {FIRST} --apply --watch", "exception"
     plane(f"""
-        nanny-ops patch run --guest {FIRST} --apply --watch
-        nanny-ops exception add nanny-demo-lib --reason 'Not before the audit'
+        nanny-ops {patch}
+        nanny-ops {hold} add nanny-demo-lib --reason 'Not before the audit'
         nanny-ops token add --name monitor --scope read >token
         echo 'backup_keep = 9  # mine' >>/etc/nanny-ops/control.toml
     """)
@@ -156,7 +159,7 @@ def test_a_release_that_was_set_up_by_hand_is_upgraded(version: str, new: Path, 
         (node.machine.rootfs / "root/ca.pem").write_text(plane("cat /etc/nanny-ops/tls/ca.pem"))
         (node.machine.rootfs / "root/enrollment-token").write_text(plane("nanny-ops enrollment-token add --name pve"))
         node(NODE_BY_HAND)
-        fill(plane)
+        fill(plane, version)
         before = data_of(plane, node)
 
         printed = upgrade(plane, plane)
@@ -183,7 +186,7 @@ def test_the_container_of_a_released_installer_is_upgraded_with_its_node(
         node = Shell(testbed.machines[NODE])
         plane = Shell(node.machine, ("pct", "exec", "100", "--"))
         node(f"{INSTALL_FROM.format('old')} --yes --email {EMAIL} --no-advisories")
-        fill(plane)
+        fill(plane, version)
         plane("nanny-ops schedule add weekly sat 02:00")
         before = data_of(plane, node)
         reader = (f"nanny-ops-read@pve!node-{NODE}", f"/vms/{FIRST}")

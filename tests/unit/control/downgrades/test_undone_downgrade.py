@@ -33,5 +33,5 @@ def test_the_failure_is_back_only_with_the_faulty_version(
     done = OrderResult(outcome="ok", claim="c")
     node.write(lambda tx: order_service.end(tx, HostAgent("a1", TEAM, "pve1"), record["id"], done, node.now))
     own = node.write(lambda tx: failure_history.at(tx, TargetId("c1", "lxc:100")))
-    assert (own.regression is not None, NGINX in own.held) == (is_back, not is_back)
+    assert (own.regression is not None, NGINX in own.held) == (is_back, True)
     assert any(NGINX in one.held for one in own.regressions), "other guests must still skip it"

@@ -40,7 +40,8 @@ def patched(console: TestClient, fleet: TestClient, sim: SimulatedFleet) -> str:
 def test_a_good_patch_shows_its_verdict_reboot_packages_and_rollback(
     console: TestClient, fleet: TestClient, sim: SimulatedFleet
 ) -> None:
-    vars(sim.machines["shop"]).update(reboot_required=True, reported={"watch": Watch(result="healthy")})
+    healthy = {"watch": Watch(result="healthy")}
+    vars(sim.machines["shop"]).update(reboot_required=True, reported=healthy, probed=healthy)
     page = patched(console, fleet, sim)
     for words in ("health check passed", "installed; rebooted", "openssl", "nanny-1"):
         assert words in page
