@@ -107,5 +107,7 @@ class SnapshotRow:
     expires_at: str | None
     #: Whether it stays beyond that time, because it is still needed or automatic removals are off.
     outlives_expiry: bool = False
+    #: Why it is still needed, or why its removal waits.
+    stays_because: str = ""
     #: Of a kept state that its task has reported: how its files are recovered.
     recovery: KeptState | None = None

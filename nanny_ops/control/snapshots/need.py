@@ -102,8 +102,7 @@ def to_responses(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapsh
         if not need and exists and end and end <= now and pause_store.of_team(tx, row.team_id, now):
             reason = PAUSED
         outlives = (exists and is_off) or (need is not None and need.until is None)
-        why = f"{reason} {shown.why}".strip()
-        found.append(replace(shown, expires_at=stamp_optional(end), outlives_expiry=outlives, why=why))
+        found.append(replace(shown, expires_at=stamp_optional(end), outlives_expiry=outlives, stays_because=reason))
     return found
 
 

@@ -193,6 +193,7 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
         "state": row.state,
         "exists": (flag(row.there) or "unknown") + as_of,
         "why": row.why,
+        "stays": row.stays_because,
         "made": f"{moment(row.made_at)} UTC" if row.made_at else None,
         "before": row.operation_id,
         "rollback possible": "yes, its task has not ended" if row.in_use else None,
@@ -204,7 +205,8 @@ def summary(row: SnapshotRow) -> dict[str, Any]:
 
 def _row(row: SnapshotRow) -> dict[str, Any]:
     expires_at = row.expires_at if _shows_expiry(row) else None
-    return {**asdict(row), "who": f"{row.vmid} {row.guest}".strip(), "expires_at": expires_at}
+    why = f"{row.stays_because} {row.why}".strip()
+    return {**asdict(row), "who": f"{row.vmid} {row.guest}".strip(), "expires_at": expires_at, "why": why}
 
 
 def _shows_expiry(row: SnapshotRow) -> bool:

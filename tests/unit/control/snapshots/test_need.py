@@ -120,7 +120,7 @@ def test_discarded_data_goes_three_days_after_the_reminder_of_its_ninetieth_day(
     guest.keeps(name, **more)
     assert guest.swept(days=89) == ([] if name == STREAM else ["nanny-1"])
     assert (guest.reminders(), guest.expiry()) == ([], None)
-    assert "snapshot prune --guest web1 --keep 0" in guest.shown().why
+    assert "snapshot prune --guest web1 --keep 0" in guest.shown().stays_because
     assert on_node(name) not in guest.swept(days=1) + guest.swept(minutes=1)
     assert guest.expiry() == stamp(guest.now + timedelta(days=3))
     assert on_node(name) not in guest.swept(days=3, seconds=-1)
@@ -252,7 +252,7 @@ def test_nothing_is_removed_during_a_pause_and_the_expiry_stays_true(guest: Gues
     expires_at = guest.expiry("snapshot")
     guest.write(lambda tx: switch.pause(tx, PERSON, PauseRequest(), guest.now))
     assert guest.swept(days=4) == []
-    assert (guest.expiry("snapshot"), need.PAUSED in guest.shown("snapshot").why) == (expires_at, True)
+    assert (guest.expiry("snapshot"), need.PAUSED in guest.shown("snapshot").stays_because) == (expires_at, True)
     assert [one.why for one in guest.asks(guest_id="guest-100", keep=0, dry=True).spared] == ["paused"]
     with pytest.raises(Conflict) as refusal:
         guest.asks(guest_id="guest-100", keep=0)
