@@ -75,9 +75,17 @@ def why_needed(tx: Tx, rows: Collection[Snapshot], now: datetime) -> dict[str, N
 
 def of_guest(tx: Tx, scope: str, vmid: int, now: datetime) -> dict[str, Need]:
     """Return the needs of a guest's copies, by the names that orders and nodes use."""
-    rows = snapshot_store.of_guests(tx, scope, [vmid], with_kept_states=True)
-    needs = why_needed(tx, rows, now)
-    return {row.name_on_node: needs[row.id] for row in rows if row.id in needs}
+    only = None if tx.only_reads else vmid  # a plan asks for each of its guests, so it reads them together
+
+    def read() -> dict[int, dict[str, Need]]:
+        rows, found = snapshot_store.managed(tx, scope, only), dict[int, dict[str, Need]]()
+        needs = why_needed(tx, rows, now) if rows else {}
+        for row in rows:
+            if row.id in needs:
+                found.setdefault(row.vmid, {})[row.name_on_node] = needs[row.id]
+        return found
+
+    return tx.found(("needed copies", scope, only, now), read).get(vmid, {})
 
 
 def has_discarded_data(state: KeptState | None) -> bool:

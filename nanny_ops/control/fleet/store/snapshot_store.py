@@ -147,6 +147,13 @@ def of_guests(tx: Tx, scope: str, vmids: Collection[int], *, with_kept_states: b
     return found
 
 
+def managed(tx: Tx, scope: str, vmid: int | None) -> list[Snapshot]:
+    """Return the copies that a guest, or else each guest of a scope, still has from nanny-ops."""
+    chosen = select(snapshots).where(snapshots.c.scope == scope, snapshots.c.state.in_(MANAGED_STATES))
+    rows = tx.connection.execute(chosen if vmid is None else chosen.where(snapshots.c.vmid == vmid))
+    return [Snapshot(**row._mapping) for row in rows]
+
+
 def kept_states(tx: Tx, teams: Collection[str], vmids: Collection[int] | None = None) -> list[Snapshot]:
     """Return the kept states that the guests of some teams still have, oldest first; with ``vmids``, only of those."""
     chosen = snapshots.c.team_id.in_(teams) & snapshots.c.state.in_(MANAGED_STATES) & (snapshots.c.kind == KEPT_STATE)
