@@ -67,20 +67,27 @@ def part_of(record: ResultRecord) -> ResultRecord:
 
 
 def kept(states: Sequence[KeptState], *, before_downgrades: bool = False) -> ResultRecord:
-    """Return where some states are kept, and the commands for those from before a rollback, or else for all."""
+    """Return where some states are kept, and the commands for those with discarded data, or else for all."""
     lost = [f"the storage destroyed the {_METHODS[one.method]} {one.name} too" for one in states if one.is_lost]
     states = [one for one in states if not one.is_lost]
-    commands = [line for one in states if before_downgrades or one.before == "rollback" for line in _recovery(one)]
-    return result_record.of(data_loss=lost, kept_state=[_where(one) for one in states], recovery=commands)
+    commands = [line for one in states if before_downgrades or one.has_discarded_data for line in _recovery(one)]
+    damaged_at = min((one.made_at for one in states if one.is_last_copy), default="")
+    places = [_where(one, damaged_at) for one in states]
+    return result_record.of(data_loss=lost, kept_state=places, recovery=commands)
 
 
-def _where(state: KeptState) -> str:
+def _where(state: KeptState, damaged_at: str) -> str:
     made_at = parse_reported(state.made_at)
     if state.has_discarded_data or made_at is None:
         end = "until you remove it or get a reminder"
     else:
         end = f"at least until {local_times.moment(made_at + kept_state.LIFETIME)}"
-    return f"{_METHODS[state.method]} {state.name} has the state from before the {state.before}, {end}"
+    what = f"the state from before the {state.before}"
+    if state.is_last_copy:
+        what += " (with the intact data)"
+    elif damaged_at and state.made_at > damaged_at:
+        what += " (with the data that the downgrade has damaged)"
+    return f"{_METHODS[state.method]} {state.name} has {what}, {end}"
 
 
 def _recovery(state: KeptState) -> list[str]:
