@@ -59,7 +59,7 @@ def test_a_recorded_guest_is_reported_alike_from_its_file_and_from_the_api(tmp_p
     if "config" in case:
         assert from_file == from_api
     own = {entry["name"] for entry in from_api["snapshots"] if maker_of(entry["description"])}
-    guests = remains._read_guests(tmp_path / "nodes/pve1", [])
+    guests = remains.read_guests(tmp_path / "nodes/pve1", [])
     assert {command.split()[3] for _, command in remains._snapshots(guests)} == own
 
 
