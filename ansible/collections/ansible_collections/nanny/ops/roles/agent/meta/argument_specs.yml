@@ -111,7 +111,7 @@ argument_specs:
         type: bool
         default: true
       agent_job_seconds:
-        description: Seconds to wait for open runs, and then for running jobs, before the removal. After that, the role fails.
+        description: Seconds to wait for open runs, and then for running jobs, before a removal fails.
         type: int
         default: 600
       agent_healthy_seconds:
