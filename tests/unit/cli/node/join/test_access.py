@@ -22,6 +22,8 @@ from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.join import JoinProgress
 from nanny_ops.protocol.agents.policy import JobToken
+from nanny_ops.protocol.pve.pve_access import CLONE_POOL, CLONE_ROLE, FORMER_ROLE, ONLY_AUDITS, POOL_COMMENT
+from tests.unit.machine.proxmox.recorded import Recorded
 
 pytestmark = pytest.mark.process
 NOTHING = Present({}, {}, set())
@@ -143,6 +145,7 @@ def test_the_former_role_stays_until_the_last_older_agent_has_joined_again(lab: 
     assert "NannyOpsDetails" not in lab.access.custom
 
 
+@pytest.mark.safeguard
 def test_former_role_is_revoked_only_from_our_own_user() -> None:
     grants = {("/", who, "NannyOpsDetails") for who in (READER, "ada@pve")}
     texts = [
@@ -153,6 +156,7 @@ def test_former_role_is_revoked_only_from_our_own_user() -> None:
     ]
 
 
+@pytest.mark.safeguard
 def test_removal_keeps_users_and_roles_that_others_still_use() -> None:
     users = {READER: {"tokens": {"node-pve1": {}, "node-pve2": {}}}, WORKER: {"tokens": {"node-pve1": {}}}}
     present = Present({"NannyOpsDetails": set(), "NannyOpsJob": set()}, users, {("/vms", "ada@pve", "NannyOpsJob")})
@@ -166,3 +170,35 @@ def test_replaced_admin_token_is_named_without_its_secret(tmp_path: Path) -> Non
     (one,) = access.plan_token(NOTHING, READER, "1", tmp_path / "token", lambda _: False)
     assert "nanny@pve!agent is no longer used" in one.text
     assert "s3cret" not in one.text
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("comment", "holders", "deleted"),
+    [
+        (POOL_COMMENT, [WORKER], ["role", "pool"]),
+        ("mine", [WORKER], ["role"]),
+        (None, [WORKER], ["role"]),
+        (POOL_COMMENT, [WORKER, "zoe@pve"], []),
+    ],
+)
+def test_the_pool_and_role_of_clones_stay_if_somebody_else_has_made_or_uses_them(
+    comment: str | None, holders: list[str], deleted: list[str]
+) -> None:
+    present = Present({CLONE_ROLE: set()}, {}, {(f"/pool/{CLONE_POOL}", who, CLONE_ROLE) for who in holders})
+    pools = [{"poolid": "other", "comment": POOL_COMMENT}, {"poolid": CLONE_POOL, "comment": comment}]
+    revocation, *others = (
+        one.make.args for one in access.plan_end_of_rehearsals(present, Recorded().say("pools", pools))
+    )
+    assert WORKER in revocation
+    assert [words[1] for words in others] == deleted
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("third", "is_revoked"), [({"comment": ONLY_AUDITS}, True), ({}, False)])
+def test_the_reader_keeps_its_former_role_while_any_other_node_needs_it(third: dict, is_revoked: bool) -> None:
+    tokens = {"node-pve1": {}, "node-pve2": {"comment": ONLY_AUDITS}, "node-pve3": third}
+    present = Present({}, {READER: {"tokens": tokens}}, {("/", READER, FORMER_ROLE), ("/", "zoe@pve", FORMER_ROLE)})
+    (change,) = migrations.plan_revocation(present, "pve1", ["pve2", "pve3"])
+    assert change.make.args[1:3] == (("acl", "delete") if is_revoked else ("user", "token"))
+    assert READER in change.make.args

@@ -4,14 +4,17 @@ import os
 import shlex
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from nanny_ops.cli.node.join import hold_pins
+from nanny_ops.errors import MachineError
 from nanny_ops.machine import remains
 from nanny_ops.machine.procedure.pins import pin_file
 from nanny_ops.machine.procedure.pins.pin_file import Content
 from nanny_ops.machine.procedure.pins.record import Record
+from tests.unit.machine.procedure.stage import ended
 from tests.unit.machine.procedure.test_pins import Guest
 from tests.unit.machine.test_remains import guest as configure
 from tests.unit.machine.test_remains import program
@@ -68,3 +71,61 @@ def test_the_holds_that_stay_are_listed(guest: Guest, tmp_path: Path) -> None:
     assert unwritable.startswith("  Guest 101 (unknown packages): ")
     assert stopped == "  Guest 102 (php*): container '102' not running!"
     assert remains.read_pins([tmp_path / "state"], []) == {"102": "app=2 php*"}
+
+
+@pytest.fixture
+def asked(monkeypatch: pytest.MonkeyPatch) -> dict[str, Mock]:
+    """Replace the host and the guests 101 and 102, which have no hold; a target that is written to gets ``write``."""
+    made = {name: Mock(command=Mock(return_value=ended(0, b"free\n"))) for name in ("host", "101", "102")}
+    monkeypatch.setattr(hold_pins, "_commands", lambda target: made[target.name])
+    monkeypatch.setattr(pin_file, "write", lambda target, content: target.write(content))
+    return made
+
+
+@pytest.mark.parametrize(
+    ("answer", "seen", "is_written", "is_listed"),
+    [
+        pytest.param(ended(0, b"held\n"), [], True, False, id="a hold that was never seen"),
+        pytest.param(ended(0), [], True, False, id="an empty answer"),
+        pytest.param(ended(0, b"free\n"), ["app=2", "web"], False, False, id="a hold that is gone"),
+        pytest.param(ended(None), ["app=2", "web"], False, True, id="silent with a hold"),
+        pytest.param(ended(None), ["app=2"], False, False, id="silent without a hold"),
+        pytest.param(MachineError("No pct."), ["app=2", "web"], False, True, id="unreachable with a hold"),
+        pytest.param(MachineError("No pct."), [], False, False, id="unreachable without a hold"),
+    ],
+)
+def test_only_the_guest_with_a_hold_is_changed_or_listed(
+    asked: dict[str, Mock], tmp_path: Path, answer: object, seen: list[str], is_written: bool, is_listed: bool
+) -> None:
+    for path in ("pve1/lxc/101.conf", "pve1/lxc/102.conf", "pve2/lxc/103.conf"):
+        configure(tmp_path, path)
+    configure(tmp_path, "pve1/lxc/104.conf", config="template: 1")
+    (tmp_path / "state").mkdir()
+    Record(tmp_path / "state/jobs", 102).note_seen(seen)
+    asked["102"].command.side_effect = [answer]
+    listed = [line.split()[1] for line in remove(tmp_path).splitlines()[1:]]
+    assert listed == ["102"] * is_listed
+    written = [(name, call.args[0]) for name, target in asked.items() for call in target.write.call_args_list]
+    assert written == [("102", Content(holds=[], keeps_versions=True))] * is_written
+    left = " ".join(seen if is_listed else seen[:1])
+    assert remains.read_pins([tmp_path / "state"], []) == ({"102": left} if left else {})
+
+
+@pytest.mark.usefixtures("asked")
+def test_a_host_without_proxmox_corrects_only_the_state_folder_that_has_its_record(tmp_path: Path) -> None:
+    folders = [tmp_path / "agent", tmp_path / "helper"]
+    for folder in folders:
+        (folder / "pins").mkdir(parents=True)
+    Record(folders[1] / "jobs", None).note_seen(["web", "app=2"])
+    assert hold_pins.remove("pve1", None, folders) == ""
+    assert [remains.read_pins([folder], []) for folder in folders] == [{}, {"host": "app=2"}]
+
+
+@pytest.mark.parametrize(
+    ("output", "code"), [(b'{"exitcode": 0}', 0), (b'{"exitcode": 1}', 1), (b'{"pid": 7}', None), (b"timeout", None)]
+)
+def test_a_program_in_a_vm_has_only_the_exit_code_that_the_guest_agent_reports(
+    monkeypatch: pytest.MonkeyPatch, output: bytes, code: int | None
+) -> None:
+    monkeypatch.setattr(hold_pins, "run", lambda *_, **__: ended(0, output))
+    assert hold_pins._Vm("201", {}).command(["true"], 5).exit_code == code

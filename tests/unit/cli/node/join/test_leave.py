@@ -3,21 +3,27 @@
 import argparse
 import os
 from collections.abc import Iterator
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from nanny_ops.agent.settings import CONFIG_ENV, load
 from nanny_ops.cli.node.join import access, cluster, leave, step
-from nanny_ops.errors import MachineError, NannyError, Unreachable
+from nanny_ops.cli.node.join.cluster import Cluster, Member
+from nanny_ops.cli.terminal.exit_code import DONE, FAILED, NOT_REVOKED
+from nanny_ops.errors import Conflict, MachineError, NannyError, Unreachable
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.machine.procedure.downgrade.record_file import SHARED_FOLDER
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.protocol.agents.join import JoinProgress
-from nanny_ops.protocol.pve.pve_access import CLONE_POOL, READER, WORKER
+from nanny_ops.protocol.pve.pve_access import CLONE_POOL, POOL_COMMENT, READER, WORKER
+from tests.unit.machine.procedure.stage import ended
+from tests.unit.machine.proxmox.recorded import Recorded
 
 pytestmark = pytest.mark.process
 
@@ -178,3 +184,88 @@ def test_a_dry_run_only_lists(node: Node, capsys: pytest.CaptureFixture[str]) ->
     node.leave(dry_run=True)
     assert (node.access(), node.calls, node.shared.exists()) == (before, ["list"], True)
     assert "A snapshot remains." in capsys.readouterr().out
+
+
+THREE = Cluster("pve1", "9.3", True, [Member(name, "127.0.0.1", True) for name in ("pve2", "pve3")])
+
+
+@pytest.fixture
+def doings(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """Replace all that ``leave`` does on the nodes of :data:`THREE`."""
+    made = Mock(ssh=Mock(return_value=DONE), removal=Mock(is_unconfirmed=False))
+    monkeypatch.setattr(leave, "require_root", Mock())
+    monkeypatch.setattr(leave, "read_cluster", lambda _: THREE)
+    monkeypatch.setattr(leave, "Removal", lambda *_: made.removal)
+    monkeypatch.setattr(leave, "step", made.step)
+    monkeypatch.setattr(leave.cluster, "exit_code_on", made.ssh)
+    return made
+
+
+def leave_cluster(*, yes: bool = True, dry_run: bool = False) -> int:
+    return leave.leave(Mock(), None, argparse.Namespace(cluster=True, yes=yes, dry_run=dry_run))
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("code", "leaves"), [(DONE, True), (NOT_REVOKED, True), (FAILED, False), (None, False)])
+def test_the_node_leaves_only_after_the_last_other_node(doings: Mock, code: int | None, leaves: bool) -> None:
+    doings.ssh.side_effect = [DONE, code]
+    with nullcontext() if leaves else pytest.raises(MachineError, match="pve3"):
+        assert leave_cluster() == code
+    assert doings.step.make.called is leaves
+
+
+@pytest.mark.safeguard
+def test_no_node_is_changed_by_a_dry_run_without_consent_or_during_a_run(doings: Mock) -> None:
+    doings.step.is_confirmed.return_value = False
+    assert (leave_cluster(dry_run=True), leave_cluster(yes=False)) == (DONE, FAILED)
+    doings.removal.wait_for_runs.side_effect = Conflict("A run is open.")
+    with pytest.raises(Conflict):
+        leave_cluster()
+    assert (doings.ssh.called, doings.step.make.called) == (False, False)
+
+
+@pytest.mark.safeguard
+def test_runs_and_jobs_end_before_anything_is_removed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(leave.uninstall, "has_trial", lambda _: False)
+    monkeypatch.setattr(leave.installation, "installed_version", lambda: "0.9.0")
+    removal = leave.Removal(Mock(state_dir=tmp_path), None, None)
+    wait, revoke, _stop, jobs, pins, *_, purge = (one.make for one in removal.plan())
+    assert (wait, revoke, pins) == (removal.wait_for_runs, removal._revoke, removal._remove_hold_pins)
+    assert (jobs, purge) == (leave.installation.wait_for_jobs, leave.installation.purge)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("tokens", "members", "third", "removed"),
+    [
+        pytest.param([], [], ended(0, b"none\n"), ["pool", "record"], id="the last node"),
+        pytest.param(["node-pve3"], [], ended(0, b"none\n"), [], id="a token of another node"),
+        pytest.param([], [{"id": "lxc/900"}], ended(0, b"none\n"), ["record"], id="a guest in the pool"),
+        pytest.param([], [], ended(0, b"agent\n"), ["pool"], id="an agent on the third node"),
+        pytest.param([], [], ended(0), ["pool"], id="an empty answer"),
+        pytest.param([], [], ended(255, b"none\n"), ["pool"], id="a lost connection"),
+        pytest.param([], [], MachineError("ssh is missing."), ["pool"], id="no ssh"),
+    ],
+)
+def test_what_the_cluster_shares_is_removed_only_if_nothing_can_need_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, tokens: list[str], members: list, third: object, removed: list[str]
+) -> None:
+    (tmp_path / SHARED_FOLDER).mkdir(parents=True)
+    api = Recorded().say("pools", [{"poolid": CLONE_POOL, "comment": POOL_COMMENT}])
+    present = access.Present({}, {READER: {"tokens": dict.fromkeys(["node-pve1", *tokens])}}, set())
+    monkeypatch.setattr(leave, "Pvesh", lambda: api.say(f"pools/{CLONE_POOL}", {"members": members}))
+    monkeypatch.setattr(leave, "_held_tokens", lambda _: set())
+    monkeypatch.setattr(access, "read_present", lambda _: present)
+    monkeypatch.setattr(cluster, "run", Mock(side_effect=[ended(0, b"none\n"), third]))
+    texts = " ".join(one.text for one in leave.Removal(Mock(pmxcfs_root=tmp_path), None, THREE)._plan_in_cluster(THREE))
+    shared = {"pool": f"pool {CLONE_POOL}", "record": str(tmp_path / SHARED_FOLDER), "token": "node-pve3"}
+    assert [name for name, words in shared.items() if words in texts] == removed
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("member", [Member("pve2", "127.0.0.1", False), Member("pve2", "", True)])
+def test_a_node_that_cannot_be_asked_may_have_an_agent(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, member: Member
+) -> None:
+    monkeypatch.setattr(cluster, "run", lambda *_, **__: ended(0, b"none\n"))
+    assert cluster.may_have_agent(member, tmp_path)
