@@ -13,6 +13,7 @@ from nanny_ops.protocol.logic.judge import Facts, OrderFacts, judge
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import PatchReport, ServiceChange, Watch
 from nanny_ops.protocol.remedies import Reason, Remedies
+from nanny_ops.protocol.repair import Repair
 from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.verdict import TargetVerdict, VerdictReason
 
@@ -155,3 +156,11 @@ def test_a_recovery_command_is_whole_or_absent() -> None:
     assert command in map(str.strip, record_text.lines(shown, width=80))
     assert "\x1b" not in "".join(shown.values("recovery"))
     assert not any("mount" in line for line in record_text.short(kept, 2 * MAX_COMMAND))
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("sign", [{}, {"migration": "a"}, {"smaller_files": ["/a"]}, {"is_data_unread": True}])
+@pytest.mark.parametrize("tried", [[], ["roll_back"], DOWNGRADES, ["roll_back", "downgrade_others"]])
+def test_the_data_is_in_doubt_after_any_downgrade_with_any_sign(tried: list[str], sign: dict[str, Any]) -> None:
+    was_downgraded = "downgrade" in "".join(tried)
+    assert Repair(remedies=Remedies(tried=tried, **sign)).doubts_data is (was_downgraded and bool(sign))

@@ -66,3 +66,10 @@ def test_a_hook_is_judged_like_a_script_and_a_command_needs_a_signature(tmp_path
     assert plan(tmp_path, mode="apply", probes=probes) is not None
     with pytest.raises(Refused):
         plan(tmp_path, signed=True, mode="apply", probes=probes)
+
+
+@pytest.mark.safeguard
+def test_plan_carries_all_that_forbids_a_rollback_or_a_removal(tmp_path: Path) -> None:
+    limits = {"needed_copies": ["nanny-1", "nanny-2"], "served_storages": ["a", "b"], "was_rolled_back": True}
+    found = plan(tmp_path, mode="apply", rollback="never", snapshot_keep=9, snapshot_max_age_hours=500, **limits)
+    assert found == Plan(rollback="never", keep_snapshots=9, keep_snapshot_hours=500, **limits)

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -10,7 +11,8 @@ from nanny_ops.machine.interface.verbs import ProxmoxAccess, PruneJob
 from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.procedure import access
-from nanny_ops.machine.procedure.snapshot_record import Record, Records
+from nanny_ops.machine.procedure.kept_state import expiry
+from nanny_ops.machine.procedure.snapshot_record import BACKUPS, KEPT_STATES, Record, Records
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.snapshot import backup_name, backup_note, description
 from tests.fakes.guest_node import NODE, GuestNode
@@ -228,3 +230,49 @@ def test_the_images_of_a_remaining_snapshot_stay_when_another_snapshot_is_remove
     bench.directory.mkdir()
     PruneRun(bench.directory, job, lambda _: bench.node, bench.time.pace, inside=lambda: target).execute()
     assert [name for name, image in images.items() if image in " ".join(words)] == ["nanny-1"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "outcome"),
+    [({}, "removed"), ({"vmid": 102}, "gone"), ({"name": "nanny-kept-2-zfs"}, "gone"), ({"job_id": "op-2"}, "refused")],
+)
+def test_a_stream_is_removed_only_by_the_record_of_that_guest_name_and_operation(
+    bench: Bench, fields: dict[str, Any], outcome: str
+) -> None:
+    (folder := bench.folder / "nanny-kept/nanny-kept-1-zfs").mkdir(parents=True)
+    records = Records(bench.folder / "jobs", KEPT_STATES)
+    records.add(replace(Record(vmid=101, name=folder.name, job_id="op-1", made=5, folders=[str(folder)]), **fields))
+    assert prune(bench, Doomed(name=folder.name, operation_id="op-1")) == outcome
+    assert folder.exists() is bool(records.of(None)) is (outcome != "removed")
+
+
+def test_a_stream_whose_files_cannot_be_removed_keeps_its_record(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    records, name = Records(bench.folder / "jobs", KEPT_STATES), "nanny-kept-1-zfs"
+    records.add(Record(vmid=101, name=name, job_id="op-1", made=5))
+    monkeypatch.setattr(expiry, "remove_stream", Mock(side_effect=PermissionError(13, "Permission denied")))
+    assert prune(bench, Doomed(name=name, operation_id="op-1")) == "failed"
+    assert records.named(101, name) is not None
+
+
+def test_a_removal_leaves_the_records_of_other_snapshots_and_guests(bench: Bench) -> None:
+    others = [
+        Record(vmid=vmid, name=name, job_id="patch-1", made=5) for vmid, name in ((102, "nanny-1"), (101, "nanny-2"))
+    ]
+    for one in (*others, replace(others[0], vmid=101)):
+        bench.records.add(one)
+    bench.run("nanny-1")
+    assert bench.records.of(None) == others
+
+
+@pytest.mark.parametrize(("vmid", "name"), [(102, "nanny-3"), (101, "nanny-2")])
+def test_the_record_of_another_guest_or_snapshot_allows_no_removal(bench: Bench, vmid: int, name: str) -> None:
+    bench.records.add(Record(vmid=vmid, name=name, job_id="patch-3", made=5))
+    assert bench.run("nanny-3")[0] == "refused"
+
+
+@pytest.mark.parametrize("fields", [{"vmid": 102}, {"job_id": "patch-2"}, {"name": backup_name("store:1")}])
+def test_a_backup_without_a_note_stays_if_only_another_one_is_recorded(tmp_path: Path, fields: dict[str, Any]) -> None:
+    node, name = BackupNode(), backup_name("store:0")
+    node.add(NO_NOTE)
+    Records(tmp_path / "jobs", BACKUPS).add(replace(Record(vmid=101, name=name, job_id="patch-1", made=0), **fields))
+    assert prune(Bench(tmp_path, node), Doomed(name=name, operation_id="patch-1", volume="store:0")) == "refused"

@@ -1,14 +1,20 @@
 """The node removes only its own backups of that very guest, and relies only on a backup that can be restored."""
 
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure import protection
+from nanny_ops.machine.procedure.job_context import Skip
 from nanny_ops.machine.procedure.kept_state import keeping, method
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
+from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.protocol import kept_state
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
 from nanny_ops.protocol.snapshot import backup_name, backup_note
@@ -172,3 +178,83 @@ def test_no_needed_backup_makes_room_for_a_patch_or_for_a_later_kept_state(tmp_p
     plan = method.Plan(method="backup", guest=context.pve.find(), volumes={}, storages={}, backup_storage="store")
     keeping.keep(keeper, plan, "downgrade")
     assert node.removed() == [2, 3]
+
+
+KEPT = {"notes": kept_state.description("rollback-1", "rollback")}
+
+
+def protected_by(folder: Path, node: GuestNode, **plan: Any) -> str:
+    """Return the volume of the backup on which a patch relies; empty if it has none."""
+    context = Play(folder, Plan(**{"protect": "require-backup"} | plan), node).context()
+    with suppress(StepFailed, Skip):
+        protection.protect(context)
+    return context.journal.facts.protection.name
+
+
+@pytest.mark.parametrize(("backups", "removed"), [([OURS, KEPT, OURS], [2]), ([KEPT, OURS, KEPT], [])])
+def test_the_backup_of_a_kept_state_makes_no_room_for_a_patch(tmp_path: Path, backups: list, removed: list) -> None:
+    node = BackupNode()
+    node.add(*backups)
+    protected_by(tmp_path, node, backup_storage="store")
+    assert node.removed() == removed
+
+
+def test_a_record_of_another_guest_does_not_make_a_backup_ours(tmp_path: Path) -> None:
+    node = BackupNode()
+    node.add(OURS, NO_NOTE, OURS)
+    Records(tmp_path / "jobs", BACKUPS).add(Record(vmid=102, name=backup_name("store:1"), job_id="patch-1", made=0))
+    protected_by(tmp_path, node, backup_storage="store")
+    assert node.removed() == [2]
+
+
+def test_the_records_follow_the_backups_that_the_last_order_names_as_needed(tmp_path: Path) -> None:
+    node, records, names = BackupNode(), Records(tmp_path / "jobs", BACKUPS), ["nanny-a", "nanny-b", "nanny-c"]
+    for name, was_needed in zip(names, (True, True, False), strict=True):
+        records.add(Record(vmid=101, name=name, job_id="patch-1", made=0, pinned=was_needed))
+    protected_by(tmp_path, node, backup_storage="store", needed_copies=names[1:])
+    assert [one.name for one in records.of(101) if one.pinned] == names[1:]
+
+
+@dataclass
+class TwoStorages(GuestNode):
+    """The storages a and b each have one backup, and that on b is newer; None stands for one that is offline."""
+
+    listed: dict[str, dict[str, Any] | None] = field(default_factory=dict)
+
+    def get(self, path: str, /, **parameters: Any) -> Any:
+        if path == "nodes/pve1/storage":
+            return [{"storage": name} for name in "ab"]
+        if not path.endswith("/content"):
+            return super().get(path, **parameters)
+        name = path.split("/")[-2]
+        if (fields := self.listed.get(name, {})) is None:
+            raise ProxmoxError(f"storage '{name}' is not online")
+        return [{"volid": f"{name}:0", "vmid": 101, "size": 5, "ctime": self.clock() - 60 * (name == "a")} | fields]
+
+
+@pytest.mark.parametrize(
+    ("listed", "served", "volume"),
+    [
+        pytest.param({}, [], "b:0", id="the newest"),
+        pytest.param({"b": OURS}, [], "b:0", id="that of a patch"),
+        pytest.param({"b": KEPT}, [], "a:0", id="a kept state"),
+        pytest.param({"a": KEPT, "b": KEPT}, [], "", id="only kept states"),
+        pytest.param({"b": {"ctime": 0}}, [], "a:0", id="an old one on the last storage"),
+        pytest.param({"a": None}, [], "b:0", id="the first is offline"),
+        pytest.param({"a": None, "b": None}, [], "", id="all are offline"),
+        pytest.param({}, ["a"], "b:0", id="it serves the first"),
+        pytest.param({}, ["c", "b"], "a:0", id="it serves the second"),
+    ],
+)
+def test_a_patch_relies_on_the_newest_backup_of_a_sound_guest_that_could_be_restored(
+    tmp_path: Path, listed: dict, served: list[str], volume: str
+) -> None:
+    assert protected_by(tmp_path, TwoStorages(listed=listed), served_storages=served, backup_max_age_hours=1) == volume
+
+
+def test_an_older_backup_does_not_pass_for_one_that_vzdump_has_not_written(tmp_path: Path) -> None:
+    node = BackupNode()
+    node.add(OURS)
+    node._back_up = lambda _: None
+    assert protected_by(tmp_path, node, backup_storage="store") == ""
+    assert Records(tmp_path / "jobs", BACKUPS).of(101) == []

@@ -1,5 +1,8 @@
 """Snapshots: asked about first, followed to the end, waited for until the guest is free, and only ours are touched."""
 
+from collections.abc import Callable
+from contextlib import nullcontext
+from functools import partial
 from unittest.mock import Mock
 
 import pytest
@@ -160,3 +163,81 @@ def test_a_newer_zfs_snapshot_of_the_second_disk_forbids_the_rollback(monkeypatc
 def test_the_storage_of_every_kind_of_vm_disk_belongs_to_the_snapshot(key: str) -> None:
     conf = {key: "fast:vm-106-disk-1,size=4M", "ide2": "isos:iso/a.iso,media=cdrom", "unused0": "old:vm-106-disk-9"}
     assert snapshot.storages_of(Guest("pve1", "qemu", 106), conf) == ["fast"]
+
+
+BIND = "nanny-pre-bind"
+
+
+@pytest.mark.parametrize(
+    ("held", "is_allowed"),
+    [
+        ({"/vms/106": {"VM.Snapshot": 1}}, True),
+        ({"/vms/106": {"VM.Audit": 1}}, False),
+        ({"/vms/107": {"VM.Snapshot": 1}}, False),
+        (None, False),
+    ],
+)
+@pytest.mark.parametrize(
+    "change",
+    [
+        partial(snapshot.create, purpose="pre-bind"),
+        partial(snapshot.begin_rollback, name=BIND),
+        partial(snapshot.delete, name=BIND),
+    ],
+    ids=["create", "rollback", "delete"],
+)
+def test_root_changes_a_snapshot_without_bind_mounts_only_if_the_token_could(
+    change: Callable[..., object], held: dict | None, is_allowed: bool
+) -> None:
+    root = Mock(bind_snapshot=Mock(side_effect=errors.ProxmoxError("The task did not start.")))
+    with pytest.raises(errors.ProxmoxError) as caught:
+        change(api().say("access/permissions", held), SNAP, root=root)
+    assert root.bind_snapshot.called is is_allowed
+    assert isinstance(caught.value, errors.ProxmoxForbidden) is not is_allowed
+
+
+@pytest.mark.parametrize(("unfinished", "verb"), [(BIND, "force-delete"), ("s1", "delete")])
+def test_a_removal_is_forced_only_if_that_very_snapshot_is_unfinished(unfinished: str, verb: str) -> None:
+    rows = [{"name": name, "snaptime": 1, "snapstate": "delete" * (name == unfinished)} for name in ("s1", BIND)]
+    made = api().say(f"{SNAP.path}/snapshot", rows).say("access/permissions", {"/vms/106": {"VM.Snapshot": 1}})
+    snapshot._begin_removal(made, root := Mock(), SNAP, BIND, force=False)
+    root.bind_snapshot.assert_called_once_with(verb, SNAP, BIND)
+
+
+@pytest.mark.parametrize(
+    ("unfinished", "just_failed", "is_cleared"),
+    [
+        ("nanny-a nanny-b", "", True),
+        ("other", "", False),
+        ("nanny-a other", "", False),
+        ("nanny-a other", "nanny-a", True),
+        ("nanny-a other", "nanny-b", False),
+    ],
+)
+def test_a_lock_that_may_be_that_of_another_snapshot_stays(unfinished: str, just_failed: str, is_cleared: bool) -> None:
+    rows = [{"name": name, "snaptime": 1, "snapstate": "delete"} for name in unfinished.split()]
+    made = api().say(f"{SNAP.path}/status/current", {"lock": "snapshot-delete"}).say(f"{SNAP.path}/snapshot", rows)
+    root = Mock(get=Mock(return_value=[]))
+    snapshot.clear_own_lock(made, SNAP, root, just_failed=just_failed)
+    assert root.unlock.called is is_cleared
+
+
+@pytest.mark.parametrize(
+    ("other", "second_type", "is_in_the_way"),
+    [
+        ({"snaptime": 6}, "linstor", True),
+        ({"snaptime": 5, "parent": "nanny-pre"}, "linstor", True),
+        ({"snaptime": 5}, "linstor", False),
+        ({"snaptime": 6}, "rbd", False),
+    ],
+)
+def test_a_newer_snapshot_forbids_the_rollback_if_the_second_storage_could_lose_it(
+    other: dict[str, object], second_type: str, is_in_the_way: bool
+) -> None:
+    made = api().say(f"{SNAP.path}/snapshot", [{"name": "nanny-pre", "snaptime": 5}, {"name": "mine", **other}])
+    made.say(f"{SNAP.path}/snapshot/nanny-pre/config", {"rootfs": "a:vm-106-disk-0", "mp0": "b:vm-106-disk-1,mp=/b"})
+    made.say("nodes/pve1/storage/a/status", {"type": "lvmthin"}).say(
+        "nodes/pve1/storage/b/status", {"type": second_type}
+    )
+    with pytest.raises(errors.SnapshotInTheWay) if is_in_the_way else nullcontext():
+        snapshot.check_newest(made, SNAP, "nanny-pre")

@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.machine.proxmox.storage_server import Resolver, remote_storages
+from nanny_ops.machine.proxmox.storage_server import Resolver, remote_storages, running_backup
+from tests.unit.machine.proxmox.recorded import Recorded
 
 pytestmark = pytest.mark.safeguard
 
@@ -63,3 +64,16 @@ def test_a_failed_lookup_keeps_the_last_answer() -> None:
     known.addresses("nas")
     names.clear()
     assert known.addresses("nas") == ["192.0.2.9"]
+
+
+@pytest.mark.parametrize(("storage", "is_busy"), [("store", True), ("other", False)])
+def test_the_last_backup_of_the_last_node_counts_too(storage: str, is_busy: bool) -> None:
+    api = Recorded().say("cluster/status", [{"type": "node", "name": name, "online": 1} for name in ("pve1", "pve2")])
+    for node, storages in {"pve1": ["other"], "pve2": ["", "other", storage]}.items():
+        tasks = []
+        for number, name in enumerate(storages):
+            upid = f"UPID:{node}:0000000{number}:00000001:6B000000:vzdump::root@pam:"
+            tasks.append({"upid": upid, "endtime": int(not name)})
+            api.say(f"nodes/{node}/tasks/{upid}/log", [{"t": f"INFO: vzdump 102 --storage {name}"}])
+        api.say(f"nodes/{node}/tasks", tasks)
+    assert bool(running_backup(api, ["nfs", "store"])) is is_busy

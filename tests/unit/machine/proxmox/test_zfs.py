@@ -98,3 +98,22 @@ def test_the_readiness_for_a_release_warns_of_such_a_tool(pool: Zfs) -> None:
     pool.snapshot(SECOND, SANOID, at=time.time())
     (check,) = guest_checks.checks(guest, ("debian", "13"), has_systemd=True)
     assert (check.name, check.level) == ("other-snapshots", "attention")
+
+
+@pytest.fixture
+def listed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """List snapshots without a program; each has the number 0, except for ``nanny-2``."""
+    names = ("older", "nanny-1", "nanny-kept-1-zfs", "nanny-kept-1", "nightly-zfs", "nanny-2")
+    output = "".join(f"{FIRST}@{name}\t{int(name == 'nanny-2')}\n" for name in names)
+    monkeypatch.setattr(zfs, "_zfs_list", lambda *_: output)
+
+
+@pytest.mark.usefixtures("listed")
+def test_of_the_newer_snapshots_only_the_source_of_a_stream_is_not_in_the_way() -> None:
+    assert zfs.newer_than(FIRST, "nanny-1") == ["nanny-kept-1", "nightly-zfs", "nanny-2"]
+    assert zfs.newer_than(FIRST, "nanny-9") == []
+
+
+@pytest.mark.usefixtures("listed")
+def test_a_hold_counts_only_for_its_own_snapshot() -> None:
+    assert [zfs.is_held(FIRST, name) for name in ("nanny-1", "nanny-2", "nanny-9")] == [False, True, False]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.protocol.pve.volume import backup_gap
+from nanny_ops.protocol.pve.volume import backup_gap, can_skip_mounts
 
 
 @pytest.mark.parametrize(
@@ -16,3 +16,19 @@ from nanny_ops.protocol.pve.volume import backup_gap
 )
 def test_mounts_and_disks_that_are_left_out_are_named(config: dict[str, str | None], names: str) -> None:
     assert backup_gap(config) == (names and f"The data of {names} is not in the backup.")
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("more", "can_skip"),
+    [
+        ({}, True),
+        ({"mp1": "/srv/lib,mp=/var/lib"}, False),
+        ({"mp1": "/srv/lib,mp=/var/lib/shop"}, True),
+        ({"mp1": "a:subvol-101-disk-1,mp=/var/lib"}, True),
+        ({"mp0": "a:subvol-101-disk-1,mp=/media"}, False),
+        ({"rootfs": "/srv/root"}, False),
+    ],
+)
+def test_a_snapshot_skips_bind_mounts_only_if_none_holds_the_system(more: dict[str, str], can_skip: bool) -> None:
+    assert can_skip_mounts({"rootfs": "a:subvol-101-disk-0", "mp0": "/srv/media,mp=/media"} | more) is can_skip
