@@ -24,6 +24,7 @@ from nanny_ops.machine.interface.verbs import (
     RollbackJob,
     ScriptJob,
     SignatureCheck,
+    UnpinJob,
     VerifySignature,
 )
 from nanny_ops.patch_scripts import shipped
@@ -599,3 +600,42 @@ def test_a_prune_may_remove_images_only_if_the_policy_allows_images(tmp_path: Pa
 def test_a_prune_is_refused_if_its_last_snapshot_has_a_foreign_name(tmp_path: Path) -> None:
     job = replace(REMOVE, snapshots=[OURS, replace(OURS, name="before-upgrade")])
     assert "not a snapshot of nanny-ops" in refused(make(tmp_path, WIDE), job)[1]
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        RebootJob(job_id="op-1", vmid=101, reason="", timeout_seconds=600),
+        RollbackJob(job_id="op-1", vmid=101, snapshot="nanny-1", operation_id="op-0", timeout_seconds=60),
+        PruneJob(job_id="op-1", vmid=101, snapshots=[Doomed(name="nanny-1", operation_id="op-0")], timeout_seconds=60),
+        UnpinJob(job_id="op-1", vmid=101, keep=[], timeout_seconds=60),
+        DrainJob(job_id="op-1", spec=DrainSpec(action="reboot-check", maintenance_id="m-1"), timeout_seconds=60),
+    ],
+    ids=lambda job: job.kind,
+)
+def test_a_policy_that_cannot_be_read_allows_no_kind_of_job(tmp_path: Path, job: Job) -> None:
+    policy = 'operations = ["reboot", "rollback", "prune", "unpin"]\n'
+    assert make(tmp_path, policy).authorize(job).job_id == "op-1"
+    assert refused(make(tmp_path, f"{policy}targets = ["), job)[0] == "refused"
+
+
+@pytest.mark.parametrize("is_allowed", [True, False])
+def test_only_the_policy_allows_a_trial_boot_and_only_that_of_the_node(tmp_path: Path, is_allowed: bool) -> None:
+    authorizer = make(tmp_path, f'operations = ["reboot"]\nkernel_trials = {str(is_allowed).lower()}')
+    job = RebootJob(job_id="op-1", vmid=None, reason="", timeout_seconds=600, kernel_trial=True)
+    assert (authorizer.authorize(job).kernel_trial_refusal == "") is is_allowed
+    assert refused(authorizer, replace(job, vmid=101))[0] == "refused"
+
+
+@pytest.mark.parametrize("is_allowed", [True, False])
+@pytest.mark.parametrize(
+    "job",
+    [
+        UnpinJob(job_id="op-1", vmid=101, keep=[], timeout_seconds=60),
+        RollbackJob(job_id="op-1", vmid=101, snapshot="nanny-1", operation_id="op-0", timeout_seconds=60),
+    ],
+    ids=lambda job: job.kind,
+)
+def test_only_the_policy_allows_new_pins(tmp_path: Path, job: UnpinJob | RollbackJob, is_allowed: bool) -> None:
+    authorizer = make(tmp_path, f'operations = ["patch", "rollback"]\ndowngrades = {str(is_allowed).lower()}')
+    assert authorizer.authorize(replace(job, forbids_pins=is_allowed)).forbids_pins is not is_allowed

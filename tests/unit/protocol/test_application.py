@@ -52,3 +52,9 @@ def test_a_digest_and_a_suspect_count_only_for_their_image_and_version() -> None
     assert ImagePlan(digests=others, others="untested").choose(SHOP, WEB).why == "untested"
     suspects = [*others, ImageDigest(image="nginx:latest", digest=OLD)]
     assert ImagePlan(digests=GIVEN, suspects=suspects).choose(SHOP, WEB) == ("", NEW)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("is_allowed", "why"), [(False, "portainer"), (True, "")])
+def test_a_stack_of_portainer_is_updated_only_if_the_order_allows_that(is_allowed: bool, why: str) -> None:
+    assert ImagePlan(portainer_stacks=is_allowed).choose(replace(SHOP, in_portainer=True), WEB).why == why

@@ -14,7 +14,7 @@ from nanny_ops.machine.drain.gate import read_gate
 from nanny_ops.machine.interface.verbs import RebootJob
 from nanny_ops.machine.proxmox.storage_server import Resolver
 from nanny_ops.machine.trust.policy import Policy
-from nanny_ops.protocol.drain import DrainSpec
+from nanny_ops.protocol.drain import DrainSpec, Votes
 from tests.fakes.simulated_pve import NODES, SimulatedPve
 from tests.unit.control.sqlite_store import NOW
 
@@ -244,3 +244,10 @@ def test_the_right_to_reboot_allows_its_dry_run_and_no_other_drain_order(operati
     policy = Policy(operations=frozenset({operation}))
     specs = [DrainSpec(action=action, maintenance_id="m") for action in ("reboot-check", "check", "start")]
     assert [spec.action for spec in specs if not policy.refuses_drain(spec, NOW)] == allowed
+
+
+@pytest.mark.parametrize("answer", [None, {}])
+def test_a_needed_qdevice_without_an_address_is_not_taken_for_an_external_one(answer: dict | None) -> None:
+    cluster = Mock(root=lambda: Mock(get=lambda _: answer))
+    with pytest.raises(ProxmoxError):
+        qdevice.locate(cluster, Mock(Votes, needed=2, after_reboot=2, qdevice=1))

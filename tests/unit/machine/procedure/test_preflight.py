@@ -1,16 +1,20 @@
 """What is looked at before anything is touched."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.errors import ProxmoxForbidden, ProxmoxUnreachable
+from nanny_ops.errors import GuestAgentFrozen, ProxmoxForbidden, ProxmoxUnreachable
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import disk_space, preflight
 from nanny_ops.machine.procedure.job_context import Skip
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import ha
+from nanny_ops.machine.proxmox.start_history import History
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import DF, Play
@@ -153,3 +157,42 @@ def test_the_state_of_the_guest_is_read_again_after_a_wait(tmp_path: Path, befor
     context = replace(play.context(), pace=replace(play.time.pace, sleep=sleep))
     preflight.check(context)
     assert context.journal.facts.state_before == "running"
+
+
+@pytest.mark.parametrize(
+    ("verifies", "history", "end"),
+    [
+        ("op-0", History(failure="no init"), StepEnd.DID_NOT_START),
+        ("op-0", History(), StepEnd.NOT_RUNNING),
+        ("op-0", History(failure="no quorum", blames_node=True), StepEnd.NOT_RUNNING),
+        ("op-0", History(failure="no init", was_stopped_again=True), StepEnd.NOT_RUNNING),
+        ("", History(failure="no init"), StepEnd.NOT_RUNNING),
+    ],
+)
+def test_a_stopped_guest_speaks_against_its_patch_only_if_its_own_start_has_failed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, verifies: str, history: History, end: StepEnd
+) -> None:
+    monkeypatch.setattr(preflight.start_history, "read", lambda *_: history)
+    with pytest.raises(StepFailed) as caught:
+        preflight.check(Play(tmp_path, Plan(verifies=verifies), GuestNode(running=False), dry_run=True).context())
+    assert caught.value.end is end
+
+
+@pytest.mark.parametrize(
+    ("answer", "error"),
+    [
+        (None, None),
+        (ProxmoxUnreachable("It is silent."), None),
+        (GuestAgentFrozen("It is frozen."), GuestAgentFrozen),
+        (StepFailed(Outcome.UNSUPPORTED, "It runs no programs.").problem, StepFailed),
+    ],
+    ids=["free", "silent", "frozen", "restricted"],
+)
+def test_a_frozen_or_restricted_guest_agent_stops_the_patch_of_a_vm(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, answer: object, error: type[Exception] | None
+) -> None:
+    context = Play(tmp_path).context()
+    context.job = replace(context.job, guest="qemu")
+    monkeypatch.setattr(preflight.agent_restriction, "find", Mock(side_effect=[answer]))
+    with pytest.raises(error) if error else nullcontext():
+        preflight.check_guest_agent(context, context.pve)

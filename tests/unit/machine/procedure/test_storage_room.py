@@ -1,5 +1,6 @@
 """No guest is patched without room or without a way back, and no sound guest is refused."""
 
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -25,6 +26,7 @@ from nanny_ops.protocol.pve.protection import StorageSetup, system_storages
 from tests.fakes.guest_node import GuestNode
 from tests.recorded.thin_pool import STATUS, THIN_POOLS
 from tests.unit.machine.procedure.stage import Play, ended
+from tests.unit.machine.proxmox.recorded import Recorded
 
 pytestmark = pytest.mark.safeguard
 
@@ -388,3 +390,31 @@ def test_a_storage_is_checked_although_the_room_on_an_earlier_one_is_unknown(
     monkeypatch.setattr(storage_room, "read", lambda _context, _pve, name: room if name == "thin" else None)
     with pytest.raises(StepFailed, match=f"Storage thin {says}"):
         storage_room.check(context, context.pve)
+
+
+def test_an_unreadable_threshold_is_not_taken_for_no_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(thin_pool, "run", lambda *_, **__: ended(5))
+    with pytest.raises(ProxmoxError):
+        thin_pool.rollback_obstacle(ThinNode(pool=ROOMY), GUEST)
+
+
+@pytest.mark.parametrize(("second", "is_full"), [({}, False), ({"metadata_used": GIB - MIB}, True)])
+def test_a_full_second_pool_allows_neither_patch_nor_snapshot_nor_rollback(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, second: dict[str, int], is_full: bool
+) -> None:
+    pools = [thin_pool.pools_of(ThinNode(pool=ROOMY | more), GUEST)[0] for more in ({}, second)]
+    monkeypatch.setattr(thin_pool, "pools_of", lambda *_: pools)
+    context = Play(tmp_path, PREFER).context()
+    assert bool(thin_pool.rollback_obstacle(context.pve.api, GUEST)) is is_full
+    for check, error in ((storage_room.check, StepFailed), (protection_check.before_snapshot, SnapshotImpossible)):
+        with pytest.raises(error) if is_full else nullcontext():
+            check(context, context.pve)
+
+
+@pytest.mark.parametrize(("roomy", "can_grow"), [("pve", True), ("other", False)])
+def test_a_pool_grows_only_into_its_own_volume_group(roomy: str, can_grow: bool) -> None:
+    (pool,) = thin_pool.pools_of(ThinNode(), GUEST)
+    groups = [{"name": name, "free": GIB * (name == roomy)} for name in ("other", "pve")]
+    assert (
+        thin_pool.can_grow(Recorded().say("nodes/pve1/disks/lvm", {"children": groups}), GUEST, pool, GIB) is can_grow
+    )

@@ -62,3 +62,8 @@ def test_without_protection_only_an_accepted_project_gets_its_images(
     assert [work.project for work in done] == recreated
     left = [(one.project, one.why) for one in context.journal.facts.images_left]
     assert left == ([("shop", "unprotected")] if unprotected.applies(context) else [])
+
+
+@pytest.mark.parametrize("protect", ["require-snapshot", "require-backup"])
+def test_a_virtual_machine_that_lacks_any_kind_of_protection_is_limited(tmp_path: Path, protect: str) -> None:
+    assert unprotected.applies(job(tmp_path, protect, "none", guest="qemu"))

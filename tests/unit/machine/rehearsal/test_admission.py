@@ -53,3 +53,32 @@ def test_a_clone_needs_known_room_for_all_its_disks_and_its_memory(
     pve = Mock(**{"api.get.side_effect": [storage, node]})
     with pytest.raises(StepFailed, match=refusal) if refusal else nullcontext():
         admission.check_guest(pve, CONF | conf)
+
+
+def test_nothing_is_rehearsed_without_the_api(tmp_path: Path) -> None:
+    context = Play(tmp_path, api=False).context()
+    context.job = replace(context.job, script=admission.SCRIPT_MARK)
+    with pytest.raises(StepFailed, match="not rehearsed"):
+        admission.check_order(context)
+
+
+@pytest.mark.parametrize(
+    ("second", "is_in_ha", "syncs", "is_linked"),
+    [
+        ("rbd", True, [0], True),
+        ("zfspool", False, [5, 5], False),
+        ("zfspool", True, [], None),
+        ("zfspool", False, [5, 0], None),
+    ],
+)
+def test_a_second_disk_on_zfs_needs_a_guest_without_ha_whose_replications_have_all_succeeded(
+    monkeypatch: pytest.MonkeyPatch, second: str, is_in_ha: bool, syncs: list[int], is_linked: bool | None
+) -> None:
+    jobs = {102: [{"id": "102-0", "last_sync": 0}], 101: [{"id": "101-0", "last_sync": at} for at in syncs]}
+    monkeypatch.setattr(admission, "_lacking_privileges", lambda _: [])
+    monkeypatch.setattr(admission, "replications", lambda _: jobs)
+    answers = {"storage/thin/status": THIN, "storage/more/status": THIN | {"type": second}, "status": MEMORY}
+    api = Mock(get=lambda path: answers.get(path.removeprefix("nodes/pve1/")))
+    pve = Mock(node="pve1", vmid=101, api=api, status=lambda: {"ha": {"managed": int(is_in_ha)}})
+    with pytest.raises(StepFailed) if is_linked is None else nullcontext():
+        assert admission.check_guest(pve, CONF | {"mp0": "more:vm-101-disk-1,size=1G"}) is is_linked

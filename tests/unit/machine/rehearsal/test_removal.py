@@ -1,6 +1,7 @@
 """A rehearsal dies at each of its moments: its clone never has a link, and only that clone is ever destroyed."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -364,3 +365,11 @@ def test_only_the_marked_clone_in_its_pool_and_its_disks_are_destroyed(
     monkeypatch.setattr(removal, "Upid", Mock())
     removal.remove(Node(folder=tmp_path, api=api, root=api, pace=Time().pace), pending_clone.save(tmp_path, CLONE))
     assert removed == deleted
+
+
+@pytest.mark.safeguard
+def test_a_removal_follows_only_the_record_with_its_own_mark(tmp_path: Path) -> None:
+    other = pending_clone.save(tmp_path, replace(CLONE, mark="0a0a", vmid=901))
+    api = Mock(get=Mock(return_value=[]))
+    assert removal.remove(Node(folder=tmp_path, api=api, root=api), pending_clone.save(tmp_path, CLONE)) == ""
+    assert pending_clone.list_pending(tmp_path) == [other]

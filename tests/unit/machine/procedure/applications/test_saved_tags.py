@@ -1,6 +1,8 @@
 """Only the tags with which nanny-ops saves previous images are ever removed."""
 
+from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -33,3 +35,13 @@ def test_a_wanted_tag_is_removed_only_if_the_disk_is_known_to_be_short_of_room(
     target = FakeTarget(GuestNode())
     target.one = lambda argv: run(["sh", "-c", f"{df}\n{argv[2]}", *argv[3:]], timeout=60)
     assert saved_tags.keep_only(target, [UPDATE]) == removed
+
+
+@pytest.mark.parametrize("code", [1, None], ids=["refused", "no answer"])
+def test_an_image_counts_as_saved_or_removed_only_if_docker_says_so(
+    monkeypatch: pytest.MonkeyPatch, code: int | None
+) -> None:
+    monkeypatch.setattr(saved_tags, "run_queries", lambda *_: [Mock(code=0), Mock(code=code)])
+    second = replace(UPDATE, service="db")
+    assert saved_tags.keep(Mock(), [UPDATE, second]) == [second]
+    assert saved_tags.remove(Mock(), [WANTED, EXPIRED]) == [WANTED]

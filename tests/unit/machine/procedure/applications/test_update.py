@@ -3,11 +3,13 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from nanny_ops.machine.procedure.applications import discovery, pull, recreation, update
 from nanny_ops.machine.procedure.applications.pull import Details
+from nanny_ops.machine.procedure.applications.update import outside_data
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.application import Applications, ImageDigest, ImagePlan, Project, Service
@@ -121,3 +123,15 @@ def test_outside_data_forbids_no_rollback_before_a_container_is_recreated(tmp_pa
     context = Play(tmp_path).context()
     context.remember(image_work=[ProjectWork(project="shop", updates=[], has_outside_data=True)])
     assert update.outside_data(context) == []
+
+
+@pytest.mark.parametrize(
+    ("was_begun", "done", "projects"),
+    [(False, None, []), (True, 0, []), (True, 1, ["b"]), (True, 3, ["b", "c"]), (True, None, ["b", "c"])],
+)
+def test_outside_data_counts_for_each_project_that_may_have_been_reached(
+    was_begun: bool, done: int | None, projects: list[str]
+) -> None:
+    works = [ProjectWork(project=name, updates=[], has_outside_data=name != "a") for name in "abc"]
+    journal = Mock(begun=lambda _: was_begun, facts=Mock(image_work=works, projects_done=done))
+    assert outside_data(Mock(journal=journal)) == projects

@@ -5,19 +5,22 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from nanny_ops.lab.guests.application.application import Application, Release
 from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.updaters import step
+from nanny_ops.machine.procedure.updaters.survey import Found
 from nanny_ops.machine.procedure.workflow import Workflow
 from nanny_ops.machine.run import ProcessResult, run_to_files
 from nanny_ops.machine.targets.script_run import RunResult, ScriptRun
 from nanny_ops.machine.targets.target import Host
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import PatchReport, Suspect
+from nanny_ops.protocol.patch_report import PatchReport, Protection, Suspect
 from nanny_ops.protocol.probe import Probe
-from nanny_ops.protocol.updater import UpdaterPlan
+from nanny_ops.protocol.updater import Updater, UpdaterPlan, UpdaterResult
 from tests.unit.machine.procedure.stage import UNIT, Play, ended
 
 pytestmark = pytest.mark.process
@@ -258,3 +261,30 @@ def test_the_owners_files_are_found_and_those_that_cannot_run_say_why(night: Nig
     assert whys(report) == {"notes": "unchanged", "crlf": "unfit", "mark": "unfit", "open": "unfit", "plain": "unfit"}
     notes = next(one for one in report.updaters or () if one.name == "notes")
     assert (notes.kind, notes.version, notes.newest) == ("own", "2.0", "2.1")
+
+
+def earlier_run(why: str = "", *, is_half_done: bool = False) -> Mock:
+    return Mock(result=UpdaterResult(name="other", why=why, has_run=True), is_half_done=is_half_done)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("facts", "seconds_left", "why"),
+    [
+        ({}, 0, ""),
+        ({"protection": None}, 60, "no_snapshot"),
+        ({"protection": Protection(kind="backup")}, 60, "no_snapshot"),
+        ({"baseline": None}, 60, "unchecked"),
+        ({"updater_runs": [earlier_run()]}, 60, ""),
+        ({"updater_runs": [earlier_run()]}, 0, "not_reached"),
+        ({"updater_runs": [earlier_run(), earlier_run("interrupted"), earlier_run("current")]}, 60, "not_reached"),
+        ({"updater_runs": [earlier_run(), earlier_run(is_half_done=True)]}, 60, "not_reached"),
+    ],
+)
+def test_an_updater_needs_a_snapshot_a_health_check_and_no_earlier_one_that_was_cut_off(
+    facts: dict[str, Any], seconds_left: int, why: str
+) -> None:
+    context = Mock(cancelled=False, job=Mock(timeout_seconds=60), pace=Mock(tick=lambda: 0))
+    context.journal.facts = Mock(**{"protection": Protection(kind="snapshot"), "updater_runs": []} | facts)
+    turn = step._Step(context, UpdaterPlan(run=True, accepted=["other"]), Mock(), seconds_left)
+    assert turn._why_left(Found(Updater(name="notes"), "/update", is_fit=True)) == why
