@@ -2,29 +2,44 @@
 
 import os
 import time
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.errors import ProxmoxError, SnapshotHeld, StateNotKept
+from nanny_ops.errors import (
+    GuestLocked,
+    NoQuorum,
+    ProxmoxError,
+    ProxmoxForbidden,
+    ProxmoxGone,
+    ProxmoxUnreachable,
+    SnapshotHeld,
+    StateNotKept,
+)
 from nanny_ops.lab.pve.state.storage import Storage
-from nanny_ops.machine.procedure import protection, rollback
+from nanny_ops.machine.procedure import protection, protection_check, rollback
 from nanny_ops.machine.procedure.downgrade import reboot
-from nanny_ops.machine.procedure.kept_state import expiry, method, patch_job, sharing
+from nanny_ops.machine.procedure.kept_state import expiry, keeping, method, patch_job, recovery, sharing
 from nanny_ops.machine.procedure.pve_guest import PveGuest
-from nanny_ops.machine.procedure.snapshot_record import KEPT_STATES, Record, Records
+from nanny_ops.machine.procedure.snapshot_record import BACKUPS, KEPT_STATES, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.proxmox import pending, zfs, zfs_stream
+from nanny_ops.machine.proxmox import backup, pending, zfs, zfs_stream
+from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
-from nanny_ops.protocol import data_loss
+from nanny_ops.protocol import data_loss, kept_state
 from nanny_ops.protocol.kept_state import LIFETIME, is_kept_state
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
-from nanny_ops.protocol.snapshot import backup_name
+from nanny_ops.protocol.snapshot import backup_name, backup_note
 from tests.fakes.kept_state_node import Node
-from tests.unit.machine.procedure.stage import ended
+from tests.unit.machine.procedure.downgrade.job_state import kept
+from tests.unit.machine.procedure.stage import Play, ended
 
 pytestmark = pytest.mark.safeguard
 THIN, ON_ZFS = "thin:vm-101-disk-0", "zfs:subvol-101-disk-1"
@@ -399,3 +414,369 @@ def test_a_stream_of_a_thick_volume_needs_room_for_its_temporary_snapshot_too(
     for module in (zfs, zfs_stream):
         monkeypatch.setattr(module, "run", answer)
     assert method.choose(replace(site_of(node), backup_storage="local")).method == way
+
+
+GUEST, EXPIRED = Guest("pve1", "lxc", 101), LIFETIME.total_seconds() + 1
+
+
+def stream(folder: Path, vmid: int, *files: str | None) -> Record:
+    """Record a stream with one storage for each file; None stands for a folder that is gone."""
+    name = f"nanny-kept-{vmid}-zfs"
+    folders = [folder / f"pool{number}" / zfs_stream.FOLDER / name for number in range(len(files))]
+    for one, file in zip(folders, files, strict=True):
+        if file is not None:
+            one.mkdir(parents=True)
+            (one / file).touch()
+    record = Record(vmid=vmid, name=name, job_id="job", made=0, base="nanny-1", folders=list(map(str, folders)))
+    Records(folder / "jobs", KEPT_STATES).add(record)
+    return record
+
+
+@pytest.mark.parametrize(
+    ("files", "vmids", "age", "stays"),
+    [
+        pytest.param(["a.zfs", "b.zfs"], {101, 102}, EXPIRED, True, id="complete"),
+        pytest.param(["a.zfs", zfs_stream.LOG], {101, 102}, EXPIRED, False, id="incomplete on its second storage"),
+        pytest.param([None, "b.zfs"], {101, 102}, EXPIRED, True, id="one storage is not mounted"),
+        pytest.param([None, "b.zfs"], {101}, EXPIRED, False, id="destroyed, and removed in part"),
+        pytest.param(["a.zfs"], {101}, EXPIRED - 1, True, id="destroyed recently"),
+        pytest.param([], {101}, EXPIRED, True, id="a snapshot"),
+    ],
+)
+def test_the_stream_of_a_second_guest_is_judged_by_all_its_folders_and_removed_from_all(
+    tmp_path: Path, files: list[str | None], vmids: set[int], age: float, stays: bool
+) -> None:
+    first, second = stream(tmp_path, 101, "a.zfs"), stream(tmp_path, 102, *files)
+    expiry.remove_unreadable_streams(tmp_path / "jobs", vmids, age)
+    assert Records(tmp_path / "jobs", KEPT_STATES).of(None) == [first, second][: 1 + stays]
+    assert len(list(tmp_path.glob("pool*/*/*/*"))) == 1 + stays * len(list(filter(None, files)))
+
+
+@pytest.mark.parametrize("path", ["subvol-101-disk-0/nanny-kept-1-zfs", f"{zfs_stream.FOLDER}/photos"])
+def test_a_folder_that_is_not_that_of_a_stream_stays_although_a_record_names_it(tmp_path: Path, path: str) -> None:
+    (tmp_path / path).mkdir(parents=True)
+    record = replace(stream(tmp_path, 101), folders=[str(tmp_path / path)])
+    expiry.remove_stream(Records(tmp_path / "jobs", KEPT_STATES), record)
+    assert (tmp_path / path).exists()
+
+
+@pytest.mark.parametrize(("vmid", "is_held"), [(101, True), (102, False), (1011, False)])
+def test_any_unreadable_record_of_a_stream_holds_the_snapshots_of_its_own_guest(
+    tmp_path: Path, vmid: int, is_held: bool
+) -> None:
+    (tmp_path / KEPT_STATES).mkdir()
+    for name in ("101.nanny-kept-1.json", f"{vmid}.nanny-kept-2-zfs.json"):
+        (tmp_path / KEPT_STATES / name).touch()
+    with pytest.raises(SnapshotHeld) if is_held else nullcontext():
+        expiry.check_not_needed(tmp_path / "jobs", 101, "nanny-1")
+
+
+def test_old_pending_changes_stay_only_for_the_guests_that_have_a_kept_state(tmp_path: Path) -> None:
+    (folder := tmp_path / pending.FOLDER).mkdir()
+    for vmid in (101, 102, 103, 1011):
+        (folder / f"{vmid}.1.json").touch()
+        os.utime(folder / f"{vmid}.1.json", (0, 0))
+    stream(tmp_path, 101)
+    stream(tmp_path, 103)
+    Records(tmp_path / "jobs").add(Record(vmid=102, name="nanny-1", job_id="patch-1", made=0))
+    expiry.remove_old_pending_changes(tmp_path / "jobs", EXPIRED)
+    assert sorted(file.name for file in folder.iterdir()) == ["101.1.json", "103.1.json"]
+
+
+def keeper_of(play: Play) -> keeping.Keeper:
+    context = play.context()
+    site = method.Site(pve=context.pve, root=play.node, base="nanny-1")
+    return keeping.Keeper(site=site, journal=context.journal, jobs_dir=play.job_dir.parent, job_id="op-1", now=0)
+
+
+def plan_of(way: kept_state.Method, **fields: Any) -> method.Plan:
+    return method.Plan(method=way, guest=GUEST, volumes={}, storages={}, backup_storage="store", **fields)
+
+
+#: How a protected backup differs from that of a patch.
+BACKUP_KINDS: dict[str, dict[str, Any]] = {
+    "kept": {"notes": kept_state.description("op-0", "rollback")},
+    "admin": {"notes": "Before the move"},
+    "bare": {"notes": None},
+    "damaged": {"verification": {"state": "failed"}},
+    "vm": {"subtype": "qemu"},
+}
+#: The guest that has a record of such a backup, and whether that calls it needed.
+BACKUP_RECORDS = {"needed": (101, True), "spare": (101, False), "elsewhere": (102, True)}
+
+
+def add_backups(play: Play, kinds: str) -> None:
+    for number, kind in enumerate(kinds.split()):
+        usual = {"volid": f"store:{number}", "vmid": 101, "ctime": number, "size": 5, "protected": 1}
+        play.node.backups.append(usual | {"notes": backup_note("op-0")} | BACKUP_KINDS.get(kind, {}))
+        if kind in BACKUP_RECORDS:
+            vmid, pinned = BACKUP_RECORDS[kind]
+            record = Record(vmid=vmid, name=backup_name(f"store:{number}"), job_id="op-0", made=0, pinned=pinned)
+            Records(play.job_dir.parent, BACKUPS).add(record)
+
+
+@pytest.mark.parametrize(
+    ("kinds", "removed"),
+    [
+        ("patch patch patch patch", []),
+        ("patch patch patch patch patch", [1]),
+        ("patch patch patch patch patch patch", [1, 2]),
+        ("patch kept patch patch patch", [2]),
+        ("patch patch kept kept kept", []),
+        ("patch admin bare patch patch", [3]),
+        ("patch patch admin admin admin", []),
+        ("patch patch damaged admin admin", [2]),
+        ("patch vm patch patch patch patch", [2]),
+        ("patch needed needed patch patch", [3]),
+        ("patch needed needed needed patch", []),
+        ("patch spare patch patch patch", [1]),
+        ("patch elsewhere patch patch patch", [1]),
+    ],
+)
+def test_only_a_spare_backup_of_a_patch_makes_room_for_a_kept_state(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kinds: str, removed: list[int]
+) -> None:
+    play = Play(tmp_path)
+    add_backups(play, kinds)
+    monkeypatch.setattr(backup, "remove", remove := Mock())
+    monkeypatch.setattr(backup, "dump", Mock(side_effect=GuestLocked("It is locked.")))
+    with pytest.raises(GuestLocked):
+        keeping.keep(keeper_of(play), plan_of("backup"), "rollback")
+    assert [call.args[2] for call in remove.call_args_list] == [f"store:{number}" for number in removed]
+
+
+@pytest.mark.parametrize(("began", "names"), [(1, ["store:1"]), (2, [])])
+def test_a_backup_from_before_the_task_does_not_count_as_the_kept_state(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, began: int, names: list[str]
+) -> None:
+    keeper = keeper_of(play := Play(tmp_path))
+    add_backups(play, "kept kept vm")
+    dump = Mock(return_value=Mock(upid=f"UPID:pve1:00000001:00000001:{began:08X}:vzdump:101:root@pam:"))
+    monkeypatch.setattr(backup, "dump", dump)
+    with nullcontext() if names else pytest.raises(StateNotKept):
+        keeping.keep(keeper, plan_of("backup"), "rollback")
+    assert [state.name for state in keeper.journal.facts.kept_states] == names
+    assert kept_state.is_description(dump.call_args.kwargs["note"])
+
+
+@pytest.mark.parametrize(
+    ("error", "raised"),
+    [
+        (None, None),
+        (ProxmoxError("It has failed."), StateNotKept),
+        (OSError(28, "No space left on device"), StateNotKept),
+        *((kind("It may pass."), kind) for kind in (GuestLocked, NoQuorum, ProxmoxGone, ProxmoxUnreachable)),
+    ],
+)
+def test_only_a_complete_stream_counts_as_kept_and_is_recorded_with_its_snapshot_and_all_folders(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception | None, raised: type[Exception] | None
+) -> None:
+    keeper = keeper_of(Play(tmp_path))
+    keeper.journal.note_in_memory(kept_states=[kept("downgrade")])
+    sources = {key: zfs_stream.Source(f"{key}/subvol-101-disk-0", tmp_path / key) for key in ("rootfs", "mp0")}
+    monkeypatch.setattr(zfs_stream, "save", save := Mock(side_effect=error))
+    with pytest.raises(raised) if raised else nullcontext():
+        keeping.keep(keeper, plan_of("stream", sources=sources, base="nanny-1"), "rollback")
+    records = Records(keeper.jobs_dir, KEPT_STATES).of(101)
+    assert save.call_args.args[0] == list(sources.values())
+    assert [(one.base, len(one.folders), zfs.is_stream_source(one.name)) for one in records] == (
+        [] if error else [("nanny-1", 2, True)]
+    )
+    assert [one.before for one in keeper.journal.facts.kept_states] == ["downgrade", "rollback"][: 1 if error else 2]
+
+
+@pytest.mark.parametrize(
+    ("own", "listed", "base"),
+    [
+        (Protection(kind="snapshot", name="nanny-1"), "nanny-1 nanny-2", "nanny-1"),
+        (Protection(kind="backup", name="store:1"), "nanny-1 nanny-2", "nanny-2"),
+        (Protection(kind="none", name="nanny-9"), "nanny-1", "nanny-1"),
+        (None, "nanny-1 nanny-kept-2", "nanny-1"),
+        (None, "nanny-1 autosnap", "nanny-1"),
+        (None, "nanny-1 nanny-incomplete", "nanny-1"),
+        (None, "autosnap", ""),
+    ],
+)
+def test_a_kept_state_spares_the_rollback_to_the_jobs_snapshot_or_else_to_the_last_of_a_patch(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, own: Protection | None, listed: str, base: str
+) -> None:
+    context = (play := Play(tmp_path)).context()
+    context.journal.note_in_memory(protection=own)
+    for number, name in enumerate(listed.split()):
+        play.node.snapshots[name] = {"snaptime": number, "snapstate": "prepare" * name.endswith("incomplete")}
+    monkeypatch.setattr(sharing, "find", Mock())
+    monkeypatch.setattr(method, "choose", choose := Mock())
+    patch_job.obstacles(context)
+    assert choose.call_args.args[0].base == base
+
+
+@pytest.mark.parametrize("shared_volume", ["", "It is shared."])
+@pytest.mark.parametrize(
+    ("error", "is_obstacle"), [(None, False), (StateNotKept("No way."), True), (ProxmoxUnreachable("Away."), False)]
+)
+def test_a_shared_volume_is_an_obstacle_whatever_is_known_about_keeping_the_state(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, shared_volume: str, error: Exception | None, is_obstacle: bool
+) -> None:
+    context = Play(tmp_path).context()
+    context.journal.note_in_memory(protection=Protection(kind="snapshot", name="nanny-1"))
+    monkeypatch.setattr(sharing, "find", lambda *_: sharing.Sharing(shared_volume))
+    monkeypatch.setattr(method, "choose", Mock(side_effect=error))
+    found = patch_job.obstacles(context)
+    assert (found.shared_volume, bool(found.not_kept)) == (shared_volume, is_obstacle)
+    assert patch_job.obstacles(replace(context, pve=None)).not_kept
+
+
+@pytest.mark.parametrize(
+    ("earlier", "way", "may_back_up", "lacks_room_for", "name"),
+    [
+        ([], "snapshot", False, "backup", "new"),
+        ([], "snapshot", True, "snapshot", None),
+        ([], "stream", False, "snapshot", "new"),
+        ([], "backup", True, "snapshot", "new"),
+        ([], "backup", True, "backup", None),
+        ([], "backup", False, "snapshot", None),
+        (["rollback"], "snapshot", True, "backup", "new"),
+        (["rollback", "downgrade"], "snapshot", True, "snapshot", "downgrade"),
+    ],
+)
+def test_the_state_before_a_downgrade_is_kept_once_and_only_in_a_way_that_is_allowed_and_has_room(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    earlier: list[kept_state.Change],
+    way: kept_state.Method,
+    may_back_up: bool,
+    lacks_room_for: str,
+    name: str | None,
+) -> None:
+    context = Play(tmp_path).context()
+    context.journal.note_in_memory(kept_states=[kept(before, before) for before in earlier])
+    monkeypatch.setattr(method, "choose", lambda _: plan_of(way))
+    monkeypatch.setattr(keeping, "keep", lambda _keeper, _plan, before: kept(before, "new"))
+    for kind in ("snapshot", "backup"):
+        error = StepFailed(Outcome.UNPROTECTED, "It is full.") if kind == lacks_room_for else None
+        monkeypatch.setattr(protection_check, f"before_{kind}", Mock(side_effect=error))
+    with nullcontext() if name else pytest.raises(StepFailed):
+        state = patch_job.keep_before_downgrade(context, may_back_up=may_back_up)
+        assert (state.name, state.before) == (name, "downgrade")
+
+
+@pytest.mark.parametrize("error", [StateNotKept("No way."), ProxmoxUnreachable("Away.")])
+def test_a_downgrade_gives_up_the_rollback_only_if_the_state_is_known_to_have_no_other_way(
+    monkeypatch: pytest.MonkeyPatch, error: ProxmoxError
+) -> None:
+    monkeypatch.setattr(method, "choose", choose := Mock(side_effect=[error, plan_of("snapshot")]))
+    is_known = isinstance(error, StateNotKept)
+    with nullcontext() if is_known else pytest.raises(ProxmoxUnreachable):
+        method.choose_before_downgrade(method.Site(pve=Mock(), root=Mock(), base="nanny-1-bind"))
+    sites = [(call.args[0].base, call.args[0].may_skip_mounts) for call in choose.call_args_list]
+    assert sites == [("nanny-1-bind", False), ("", True)][: 1 + is_known]
+
+
+def answering(answers: dict[str, Any]) -> Mock:
+    """Return an API that answers, or raises, by the end of a path."""
+
+    def get(path: str, **_: object) -> Any:
+        answer = next(value for end, value in answers.items() if path.endswith(end))
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    return Mock(get=get)
+
+
+def pve_of(answers: dict[str, Any]) -> Mock:
+    return Mock(api=answering(answers), node="pve1", find=lambda: GUEST)
+
+
+ONE = {"rootfs": THIN}
+TWO, BOUND = ONE | {"mp0": "other:vm-101-disk-1,backup=1"}, ONE | {"mp0": "/srv,mp=/srv"}
+
+
+@pytest.mark.parametrize(
+    ("conf", "of_base", "site", "can_snapshot", "way"),
+    [
+        pytest.param(ONE, ONE, {}, True, "snapshot", id="one volume"),
+        pytest.param(ONE, ONE, {}, False, "backup", id="no snapshots"),
+        pytest.param(ONE, ONE, {"backup_storage": ""}, False, None, id="no backups either"),
+        pytest.param(TWO, TWO, {}, True, "backup", id="a second storage of an unknown type"),
+        pytest.param(TWO, ONE, {}, True, "backup", id="that storage is new"),
+        pytest.param(TWO, {}, {"base": ""}, True, "snapshot", id="no rollback to spare"),
+        pytest.param(ONE, TWO, {}, True, None, id="a backup would lack a detached volume"),
+        pytest.param({"rootfs": "thin:vm-101-disk-7"}, ONE, {}, True, None, id="another volume has its key"),
+        pytest.param(BOUND, BOUND, {}, False, "backup", id="a bind mount"),
+        pytest.param(BOUND, BOUND, {"may_skip_mounts": True}, False, "snapshot", id="the policy allows skipping it"),
+        pytest.param(BOUND, BOUND, {"base": "nanny-1-bind"}, False, "snapshot", id="the patch has skipped it"),
+        pytest.param(ONE, ONE, {"may_skip_mounts": True}, False, "backup", id="nothing to skip"),
+    ],
+)
+def test_the_way_to_keep_a_state_holds_every_volume_and_leaves_the_rollback_possible(
+    conf: dict[str, str], of_base: dict[str, str], site: dict[str, Any], can_snapshot: bool, way: str | None
+) -> None:
+    answers = {"/101/config": conf, "/config": of_base, "/feature": {"hasFeature": int(can_snapshot)}}
+    pve = pve_of(answers | {"storage": [{"storage": "thin", "type": "lvmthin"}], "/status": {}})
+    terms = {"base": "nanny-1", "backup_storage": "store"} | site
+    with nullcontext() if way else pytest.raises(StateNotKept):
+        assert method.choose(method.Site(pve=pve, root=pve.api, **terms)).method == way
+
+
+@pytest.mark.parametrize(
+    ("second", "free", "way"),
+    [
+        pytest.param({"pool": "b"}, 2200, "stream", id="both fit"),
+        pytest.param({"pool": "b"}, 2199, "backup", id="either alone would fit"),
+        pytest.param({}, 2200, "backup", id="unknown dataset"),
+        pytest.param({"pool": "b", "type": "lvmthin"}, 2200, "backup", id="another type"),
+    ],
+)
+def test_a_stream_needs_zfs_and_room_on_the_second_storage_too(
+    monkeypatch: pytest.MonkeyPatch, second: dict[str, str], free: int, way: str
+) -> None:
+    monkeypatch.setattr(zfs_stream, "mount_point", lambda pool: Path("/", pool))
+    monkeypatch.setattr(zfs_stream, "written_since", lambda *_: 1000)
+    monkeypatch.setattr(zfs_stream, "available", lambda _: MIN_FREE_BYTES + free)
+    storages = [{"storage": "zfs", "type": "zfspool", "pool": "a"}, {"storage": "zfs2", "type": "zfspool"} | second]
+    conf = {"rootfs": "zfs:subvol-101-disk-0", "mp0": "zfs2:subvol-101-disk-1,backup=1"}
+    pve = pve_of({"/config": conf, "storage": storages, "/status": {}})
+    plan = method.choose(method.Site(pve=pve, root=pve.api, base="nanny-1", backup_storage="store"))
+    datasets = ["a/subvol-101-disk-0", "b/subvol-101-disk-1"] if way == "stream" else []
+    assert (plan.method, [one.dataset for one in plan.sources.values()]) == (way, datasets)
+
+
+def rows_of(*nodes: str) -> list[dict[str, Any]]:
+    """Return the guest 101, and one more on each of these nodes."""
+    return [{"vmid": 101 + number, "node": node, "type": "lxc"} for number, node in enumerate(["pve1", *nodes])]
+
+
+@pytest.mark.parametrize(
+    ("node_name", "kind", "is_shared"),
+    [("pve1", "lvmthin", True), ("pve2", "lvmthin", False), ("pve2", "rbd", True), ("pve2", None, True)],
+)
+def test_a_guest_of_another_node_shares_a_volume_unless_all_storages_are_known_to_be_local(
+    node_name: str, kind: str | None, is_shared: bool
+) -> None:
+    storages = [{"storage": "thin", "type": "lvmthin"}, *([{"storage": "other", "type": kind}] if kind else [])]
+    answers = {"/102/config": {"mp0": TWO["mp0"]}, "/config": TWO, "storage": storages, "resources": rows_of(node_name)}
+    found = sharing.find(pve_of(answers), Mock(), Mock(node=str), "s")
+    assert bool(found.description) is is_shared
+
+
+def test_a_user_that_the_token_may_not_see_is_found_after_a_guest_that_is_gone() -> None:
+    unread = {"/102/config": ProxmoxGone("Gone."), "/103/config": ProxmoxForbidden("Forbidden.")}
+    pve = pve_of(unread | {"/config": ONE, "storage": [], "resources": rows_of()})
+    root = answering({"resources": rows_of("pve1", "pve1"), "/103/config": ONE})
+    assert "guest 103 on" in sharing.find(pve, root, Mock(node=lambda: "pve1"), "nanny-1").description
+
+
+def test_a_user_on_a_node_that_is_down_is_found_in_the_cluster_file_system() -> None:
+    pve = pve_of({"/102/config": ProxmoxUnreachable("Away."), "/config": ONE, "storage": []})
+    files = Mock(node=lambda: "pve1", read=lambda *_: Mock(current=ONE))
+    assert sharing.find(pve, answering({"resources": rows_of("pve2")}), files, "nanny-1").is_in_use
+
+
+@pytest.mark.parametrize("length", [1, kept_state.MAX_COMMAND])
+def test_the_command_that_removes_a_stream_names_its_folder_on_each_storage_or_is_left_out(length: int) -> None:
+    pools = ["a", "b" * length]
+    sources = {pool: zfs_stream.Source(f"{pool}/subvol-101-disk-0", Path("/", pool)) for pool in pools}
+    state = recovery.with_commands(kept("rollback", "nanny-kept-1-zfs"), plan_of("stream", sources=sources), "label")
+    folders = [f"/{pool}/{zfs_stream.FOLDER}/{state.name}" for pool in pools]
+    assert state.remove_command.split() == (["rm", "-r", *folders] if length == 1 else [])
