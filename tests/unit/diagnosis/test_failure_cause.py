@@ -120,3 +120,25 @@ def test_a_crash_has_no_cause_unless_one_unchanged_updated_program_crashed(field
 )
 def test_an_outage_is_a_service_that_is_down_or_fails_every_request(found: Regression, expected: bool) -> None:
     assert failure_cause.is_outage(found) is expected
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("quote", "fields", "evidence"),
+    [
+        ("fatal: /usr/bin/app has no cipher", {}, "start"),
+        ("fatal: /usr/bin/app has no cipher for /srv/app/key", {}, None),
+        ("fatal: no cipher", {"signal": "job"}, None),
+        ("fatal: no cipher", {"is_unsteady": True}, None),
+        ("fatal: no cipher", {"suspects": []}, None),
+        ("fatal: no cipher", {"suspects": [APP, replace(APP, name="app-data", is_cleared=True)]}, None),
+        ("fatal: no cipher", {"suspects": [APP, replace(APP, name="app-data", is_installed=False)]}, "start"),
+        ("fatal: no cipher", {"suspects": [replace(APP, is_installed=False, still_runs=True)]}, "start"),
+        ("fatal: no cipher", {"suspects": [replace(APP, name="libsystemd0", source="systemd")]}, None),
+    ],
+)
+def test_a_failed_start_is_judged_by_every_path_in_its_error_and_every_package_of_the_update(
+    quote: str, fields: dict, evidence: str | None
+) -> None:
+    found = replace(symptom("service", quote, how_ended=NOT_STARTED), **fields)
+    assert cause(found) == (evidence and ("app", evidence))

@@ -131,3 +131,10 @@ def test_an_update_with_a_sign_of_migration_stays_and_as_the_likeliest_forbids_a
 
 def test_the_only_update_is_the_suspect_unless_something_else_is() -> None:
     assert [rounds(suspects, [update("app=1=2")]) for suspects in ("", "vim")] == [["app", ""], ["", "app"]]
+
+
+def test_a_chain_of_needs_goes_back_or_stays_as_a_whole() -> None:
+    lib, other = update("lib=1=2"), update("other=1=2")
+    mid, app = replace(update("mid=1=2"), needs=["unrecorded", "lib"]), replace(update("app=1=2"), needs=["mid"])
+    assert rounds("lib", [app, mid, lib, other]) == ["lib mid app", "other"]
+    assert rounds("lib", [replace(app, blocked_by=["vim"]), mid, lib, other]) == ["", "other"]

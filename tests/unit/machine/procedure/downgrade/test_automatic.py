@@ -3,17 +3,21 @@
 import errno
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.packages.note import Notes
+from nanny_ops.machine.procedure import reachability
 from nanny_ops.machine.procedure.applications import update
-from nanny_ops.machine.procedure.downgrade import automatic, reporting
+from nanny_ops.machine.procedure.downgrade import automatic, data_guard, reporting
 from nanny_ops.machine.procedure.downgrade.migration import data_copy, data_files, signs
 from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile, Folder, Listing
 from nanny_ops.machine.procedure.health import baseline, sample
 from nanny_ops.machine.procedure.health import result as health_result
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import Breakdown
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.outside_state import files
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -22,9 +26,11 @@ from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
+from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Step, Suspect, Watch
+from nanny_ops.protocol.remedies import Remedy, Undo
 from nanny_ops.protocol.repair import Repair
 from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, AptGuest, output
+from tests.unit.machine.procedure.downgrade.job_state import entry_of, remedies, store, stored
 from tests.unit.machine.procedure.stage import UNIT, ended, hook
 
 pytestmark = pytest.mark.safeguard
@@ -411,3 +417,107 @@ def test_a_downgrade_that_destroys_data_in_a_later_folder_is_no_repair(
     monkeypatch.setattr(data_files, "read", read)
     assert guest.patch("3", **NIGHT).outcome == outcome
     assert ("/srv/app/db lost data" in guest.report.remedies.migration) is (size == 0)
+
+
+WEB, MAIL = (ServiceChange(kind="service", name=name, lost=True) for name in ("web.service", "mail.service"))
+CRON = ServiceChange(kind="service", name="cron.service")
+BOTH_LOST = Breakdown(lost=[MAIL, WEB], evidence=[], suspects=[])
+
+
+@pytest.mark.parametrize(
+    ("result", "changes", "is_in_doubt"),
+    [("unknown", None, True), ("unknown", [CRON, WEB], True), ("unknown", [CRON], False), ("healthy", None, False)],
+)
+def test_a_check_is_in_doubt_only_if_it_could_not_judge_something_that_had_failed(
+    guest: AptGuest, result: str, changes: list[ServiceChange] | None, is_in_doubt: bool
+) -> None:
+    context = guest.play.context()
+    context.journal.note_in_memory(breakdown=BOTH_LOST, watch_after=Watch(result=result), changes_after=changes)
+    assert automatic.is_in_doubt(context) is is_in_doubt
+
+
+@pytest.mark.parametrize(
+    ("facts", "undo", "is_installed"),
+    [
+        pytest.param({}, None, True, id="useless"),
+        pytest.param({"changes_after": None}, None, True, id="not compared"),
+        pytest.param({"changes_after": [MAIL]}, None, False, id="one service is back"),
+        pytest.param({"downgraded": []}, None, False, id="nothing is downgraded"),
+        pytest.param({"remedies": remedies(has_migrated=True)}, None, False, id="data is damaged"),
+        pytest.param({}, Undo(patch_id="op-0"), True, id="a later task"),
+        pytest.param({}, Undo(patch_id="op-0", for_clients=True), False, id="only clients can tell"),
+    ],
+)
+def test_a_downgrade_is_taken_back_only_if_it_has_neither_helped_nor_damaged_data(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, facts: dict[str, Any], undo: Undo | None, is_installed: bool
+) -> None:
+    context = replace(guest.play.context(), plan=Plan(undo=undo))
+    useless = {"remedies": remedies(), "breakdown": BOTH_LOST, "changes_after": [MAIL, WEB]}
+    context.journal.note_in_memory(**useless | {"downgraded": [entry_of("app").update]} | facts)
+    monkeypatch.setattr(automatic, "_reinstall", reinstall := Mock(return_value=""))
+    automatic.reinstall_if_useless(context)
+    assert reinstall.called is is_installed
+
+
+def test_the_script_does_not_run_for_downgraded_updates_whose_packages_were_removed(guest: AptGuest) -> None:
+    context, entry = guest.play.context(), entry_of("vim", is_downgraded=True)
+    store(context, entry)
+    context.journal.note_in_memory(remedies=remedies(), downgraded=[entry.update])
+    automatic.reinstall_if_useless(context)
+    assert (context.journal.ended(automatic.REINSTALL).outcome, guest.options) == ("failed", [])
+
+
+def test_the_data_of_both_rounds_is_kept_and_the_updates_of_another_patch_are_not_downgraded(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    context = guest.play.context()
+    store(context, entry_of("tls"), entry_of("app", "op-0"), entry_of("tls", "op-0"))
+    context.journal.note_in_memory(remedies=remedies(suspects=["app"], others=["tls"]))
+    monkeypatch.setattr(data_guard, "keep", keep := Mock(return_value=""))
+    automatic.attempt(context, Remedy.DOWNGRADE_SUSPECTS)
+    assert (keep.call_args.args[1], guest.options) == ([entry_of("tls").update], [])
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "has_passed"),
+    [("ok", True), ("failed", False), ("unknown", False), ("failed ok", True), ("failed failed", False), ("", False)],
+)
+def test_a_check_has_passed_only_if_one_of_the_rounds_has_ended_well(
+    guest: AptGuest, outcomes: str, has_passed: bool
+) -> None:
+    context = guest.play.context()
+    context.journal.note_in_memory(remedies=remedies(*automatic.ROUNDS))
+    for name, outcome in zip(automatic.ROUNDS.values(), outcomes.split(), strict=False):
+        context.journal.end(Step(name=name, outcome=outcome))
+    assert automatic.has_passed_check(context) is has_passed
+
+
+@pytest.mark.parametrize(("patch_id", "sources"), [("op-0", ["app", "tls"]), ("op-2", []), ("op-3", [])])
+def test_a_later_task_adopts_only_the_downgraded_updates_of_its_own_patch(
+    guest: AptGuest, patch_id: str, sources: list[str]
+) -> None:
+    context = replace(guest.play.context(), plan=Plan(undo=Undo(patch_id=patch_id)))
+    downgraded = [entry_of(*key, is_downgraded=True) for key in (("vim", "op-1"), ("app", "op-0"), ("tls", "op-0"))]
+    store(context, entry_of("ssh", "op-0"), entry_of("git", "op-2"), *downgraded)
+    assert automatic.adopt(context) is bool(sources)
+    assert [one.source for one in context.journal.facts.downgraded] == sources
+
+
+@pytest.mark.parametrize(("rolled_back", "marked"), [(True, [False, False, True]), (False, [True] * 3)])
+def test_only_a_successful_rollback_clears_the_marks_and_only_those_of_its_own_job(
+    guest: AptGuest, rolled_back: bool, marked: list[bool]
+) -> None:
+    context = guest.play.context()
+    entries = [entry_of(*key, is_downgraded=True) for key in (("app", "op-1"), ("tls", "op-1"), ("app", "op-0"))]
+    store(context, *entries)
+    context.journal.note_in_memory(rolled_back=rolled_back, downgraded=[one.update for one in entries[:2]])
+    automatic.after_rollback(context)
+    assert [bool(one.downgraded) for one in stored(context)] == marked
+
+
+def test_a_guest_that_has_moved_during_the_check_of_its_downgrade_is_left_to_the_rollout(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(health_result, "watch", lambda *_: Watch(result="unknown") if guest.version == "1" else None)
+    monkeypatch.setattr(reachability, "why_lost", lambda _: "It has moved." if guest.version == "1" else "")
+    assert (guest.patch("3", **NIGHT).end, guest.installations) == ("broken_and_moved", ["3", "1"])

@@ -1,17 +1,31 @@
 """Every downgrade looks for signs of a migration, keeps the data, and compares it afterwards."""
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.machine.procedure.downgrade.migration import data_files
+from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.downgrade import data_guard
+from nanny_ops.machine.procedure.downgrade.migration import data_copy, data_files, signs
 from nanny_ops.machine.procedure.downgrade.migration.data_files import DataFile, Folder, Listing
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.outside_state import files
+from nanny_ops.machine.procedure.kept_state import patch_job
+from nanny_ops.machine.procedure.outside_state import files, guard
+from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
+from nanny_ops.protocol.kept_state import KeptState
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import Protection
+from nanny_ops.protocol.remedies import DataCheck
 from tests.unit.machine.procedure.downgrade.apt_guest import AptGuest
-from tests.unit.machine.procedure.stage import UNIT, ended
+from tests.unit.machine.procedure.downgrade.job_state import kept, with_job
+from tests.unit.machine.procedure.stage import UNIT, Play, ended
+from tests.unit.protocol.test_downgrade import update
 
 pytestmark = pytest.mark.safeguard
 DAY, DB = 86_400, "/var/lib/app/db"
@@ -193,3 +207,98 @@ def test_a_step_of_a_search_sees_a_loss_that_follows_the_start_of_the_service(gu
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(data_files, "read", late)
         assert guest.downgrade(**STEP).outcome == "partial"
+
+
+PLAIN, VENDORS = update("tls=1=2"), update("db=1=2", is_vendors=True)
+IMAGE, MIGRATED = update("image:db=1=2"), update("db=1=2", migration="A sign.")
+NAMED, SEARCH = Downgrade(packages=["app"]), Downgrade(packages=["app"], **STEP)
+OWN_BACKUP = Protection(kind="backup", ours=True)
+
+
+@pytest.mark.parametrize(
+    ("second", "order", "own", "possible", "made"),
+    [
+        (PLAIN, NAMED, None, "backup copy", "backup"),
+        (PLAIN, NAMED, None, "copy", "copy"),
+        (PLAIN, NAMED, None, "", ""),
+        (PLAIN, SEARCH, None, "snapshot copy", "snapshot"),
+        (PLAIN, SEARCH, None, "backup copy", "copy"),
+        (PLAIN, SEARCH, None, "backup", "backup"),
+        (PLAIN, NAMED, OWN_BACKUP, "backup copy", "copy"),
+        (VENDORS, SEARCH, None, "backup copy", "backup"),
+        (VENDORS, NAMED, None, "copy", ""),
+        (MIGRATED, NAMED, None, "copy", ""),
+        (VENDORS, NAMED, OWN_BACKUP, "copy", "copy"),
+        (VENDORS, NAMED, Protection(kind="backup"), "copy", ""),
+        (VENDORS, NAMED, Protection(kind="snapshot", ours=True), "copy", ""),
+        (VENDORS, None, OWN_BACKUP, "copy", ""),  # the backup of a patch lacks the data since then
+        (IMAGE, NAMED, OWN_BACKUP, "copy", ""),
+    ],
+)
+def test_a_copy_replaces_the_kept_state_only_if_it_or_the_orders_own_backup_has_the_data_of_every_update(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    second: RecentUpdate,
+    order: Downgrade | None,
+    own: Protection | None,
+    possible: str,
+    made: str,
+) -> None:
+    def make(way: str) -> str:
+        if way not in possible.split():
+            raise StepFailed(Outcome.UNPROTECTED, "No way.")
+        ways.add(way)
+        return way
+
+    def keep(_context: JobContext, *, may_back_up: bool = True) -> KeptState:
+        return kept("downgrade", make("backup" if may_back_up and "snapshot" not in possible else "snapshot"))
+
+    context, ways = Play(tmp_path, Plan(downgrade=order)).context(), set[str]()
+    context.journal.note_in_memory(protection=own)
+    monkeypatch.setattr(patch_job, "keep_before_downgrade", keep)
+    monkeypatch.setattr(data_copy, "make", lambda *_: make("copy"))
+    monkeypatch.setattr(signs, "folders_of", lambda *_: {"/var/lib/app": Folder()})
+    monkeypatch.setattr(guard, "has_state", lambda _: False)
+    with nullcontext() if made else pytest.raises(StepFailed):
+        data_guard.keep(context, [update("app=1=2"), second])
+    assert (ways, context.journal.facts.data_check.is_data_unread) == (set(made.split()), True)
+
+
+@pytest.mark.parametrize("error", [None, OSError("It is full.")])
+def test_a_loss_is_reported_for_each_owner_and_keeps_the_copies_from_before_the_downgrade(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: OSError | None
+) -> None:
+    context, found = Play(tmp_path).context(), signs.Comparison(True, destroyed=[DB], owners=["tls", "db"])
+    states = [kept("rollback"), kept("downgrade")]
+    context.journal.note_in_memory(kept_states=states, data_check=DataCheck(data_copy="/saved/.data-1"))
+    monkeypatch.setattr(signs, "after_downgrade", lambda *_: found)
+    monkeypatch.setattr(signs, "mark", mark := Mock(side_effect=error))
+    assert list(data_guard.compare(context, [PLAIN, VENDORS])) == list(mark.call_args.args[2]) == ["tls", "db"]
+    assert [one.is_last_copy for one in context.journal.facts.kept_states] == [False, True]
+    assert context.journal.facts.data_check.data_copy == f"{data_copy.LAST_COPIES}/.data-1"
+
+
+def test_all_data_folders_are_copied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(signs, "folders_of", lambda *_: {"/var/lib/tls": Folder(), "/srv": Folder()})
+    monkeypatch.setattr(data_copy, "query", query := Mock(wraps=data_copy.query))
+    data_guard.keep(Play(tmp_path, api=False).context(), [PLAIN])
+    assert query.call_args.args[1] == ["/var/lib/tls", "/srv"]
+
+
+@pytest.mark.parametrize("code", [1, data_copy.TOO_LARGE, None])
+def test_a_copy_or_a_move_that_has_not_succeeded_does_not_count(tmp_path: Path, code: int | None) -> None:
+    context = (play := Play(tmp_path)).context()
+    play.target.one = lambda _argv: ended(code)
+    with pytest.raises(StepFailed):
+        data_copy.make(context, ["/srv"])
+    assert data_copy.preserve(context, "/saved/.data-1") == "/saved/.data-1"
+
+
+def test_a_copy_has_the_name_of_its_own_job_and_shares_its_prefix_only_within_a_search(tmp_path: Path) -> None:
+    def copy(job_id: str, search_id: str) -> str:
+        plan = Plan(downgrade=replace(SEARCH, search_id=search_id))
+        return data_copy.make(replace(with_job(context, job_id=job_id), plan=plan), ["/srv"])
+
+    context = Play(tmp_path).context()
+    copies = [copy("a", "s1"), copy("b", "s1"), copy("c", "s2"), copy("d", ""), copy("e", "")]
+    assert (len(set(copies)), len({one.partition("+")[0] for one in copies})) == (5, 4)

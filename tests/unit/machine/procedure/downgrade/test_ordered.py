@@ -1,17 +1,25 @@
 """The node's own record has the last word on a downgrade."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.machine.procedure.downgrade import reporting, saving
-from nanny_ops.machine.procedure.downgrade.record import FOLDER
+from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.downgrade import data_guard, ordered, reporting, saving
+from nanny_ops.machine.procedure.downgrade.migration import signs
+from nanny_ops.machine.procedure.downgrade.record import FOLDER, Entry
+from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, AptGuest, output
+from tests.unit.machine.procedure.downgrade.job_state import entry_of, store, with_job
 from tests.unit.machine.procedure.stage import ended
 
 pytestmark = pytest.mark.safeguard
@@ -234,3 +242,55 @@ def test_a_host_gets_its_record_with_its_first_update(guest: AptGuest, tmp_path:
     assert not (tmp_path / FOLDER).exists()
     assert guest.patch("2").reason.startswith("1 package.")
     assert [path.name for path in (tmp_path / FOLDER).iterdir()] == ["host"]
+
+
+@pytest.mark.parametrize(
+    ("second", "terms", "is_refused"),
+    [
+        (entry_of("tls"), {}, False),
+        (entry_of("tls", migration="A sign."), {}, True),
+        (entry_of("tls", migration="A sign."), {"patch_ids": ["op-0", "op-1"]}, True),
+        (entry_of("tls", migration="A sign."), {"allow_vendor": True}, False),
+        (entry_of("tls", "op-0", migration="A sign."), {"patch_ids": ["op-1"]}, False),
+        (entry_of("tls", migration="A sign.", is_downgraded=True), {}, False),
+        (entry_of("vim", migration="A sign."), {}, False),
+    ],
+)
+def test_a_step_is_refused_at_once_for_a_migration_by_any_update_that_it_would_downgrade(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, second: Entry, terms: dict[str, Any], is_refused: bool
+) -> None:
+    context = guest.workflow().context
+    store(context, entry_of("app"), second)
+    monkeypatch.setattr(ordered, "_choose", lambda *_: ([], [], None))
+    with pytest.raises(StepFailed) if is_refused else nullcontext():
+        ordered.check(context, Downgrade(packages=["app", "tls"], is_search_step=True, **terms))
+
+
+@pytest.mark.parametrize(
+    ("vmid", "sources", "calls"), [(101, ["app", "tls"], ["look", "keep"]), (101, [], []), (None, ["app"], [])]
+)
+def test_a_guest_is_looked_at_again_before_the_data_of_all_chosen_updates_is_kept(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, vmid: int | None, sources: list[str], calls: list[str]
+) -> None:
+    context, updates = with_job(guest.play.context(), vmid=vmid), [entry_of(one).update for one in sources]
+    context.journal.note_in_memory(chosen_updates=updates)
+    work = Mock(**{"keep.return_value": ""})
+    monkeypatch.setattr(signs, "before_downgrade", work.look)
+    monkeypatch.setattr(data_guard, "keep", work.keep)
+    ordered.keep_data(context)
+    assert [call[0] for call in work.mock_calls] == calls
+    assert all(call.args[1] == updates for call in work.keep.call_args_list)
+
+
+@pytest.mark.parametrize(("migration", "version"), [("", "2"), ("A sign.", "2"), ("", "3")])
+def test_an_update_that_has_changed_since_the_first_check_is_refused_just_before_the_script(
+    guest: AptGuest, migration: str, version: str
+) -> None:
+    order = Downgrade(packages=["app", "tls"])
+    context = replace(guest.workflow().context, plan=Plan(downgrade=order))
+    context.journal.note_in_memory(chosen_updates=[entry_of(one).update for one in order.packages])
+    entries = [entry_of("app"), entry_of("tls", migration=migration)]
+    store(context, *(replace(one, checksums={one.update.source: "0" * 64}) for one in entries))
+    guest.versions.update(app="2", tls=version)
+    with pytest.raises(StepFailed) if migration or version != "2" else nullcontext():
+        assert len(ordered.begin(context, order)) == 2
