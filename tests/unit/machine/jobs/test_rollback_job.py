@@ -2,14 +2,16 @@
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.errors import ProxmoxUnreachable
+from nanny_ops.errors import GuestLocked, ProxmoxUnreachable, RollbackInterrupted
 from nanny_ops.machine.interface.verbs import RollbackJob
 from nanny_ops.machine.jobs.rollback_job import UNCHANGED, RollbackRun
 from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure import access
+from nanny_ops.machine.procedure.guest_rollback import GuestRollback, PoolShort
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.snapshot_record import Record, Records
 from nanny_ops.protocol.snapshot import description
@@ -35,8 +37,8 @@ class Bench:
         (self.jobs / "r").mkdir(parents=True)
         access.write(self.jobs, ACCESS)
 
-    def run(self, name: str = "nanny-1", busy: str = "") -> tuple[str, str]:
-        job = RollbackJob(job_id="r", vmid=101, snapshot=name, operation_id="patch-1", timeout_seconds=600)
+    def run(self, name: str = "nanny-1", busy: str = "", **terms: Any) -> tuple[str, str]:
+        job = RollbackJob(job_id="r", vmid=101, snapshot=name, operation_id="patch-1", timeout_seconds=600, **terms)
         directory = job_store.directory_of(self.jobs, "r")
         result = RollbackRun(directory, job, Journal(directory, now), lambda _: self.node, Time().pace).execute(busy)
         return result.outcome, result.reason
@@ -238,3 +240,58 @@ def test_no_rollback_changes_a_detached_disk_whose_state_no_snapshot_would_keep(
     found, reason = bench.run()
     assert (found, bench.changes) == (outcome, [])
     assert ("slow:vm-101-disk-1, which is no longer attached" if active else "slow is not active") in reason
+
+
+@pytest.mark.parametrize(
+    ("guards_state", "vmid", "name", "outcome"),
+    [
+        (True, 101, "nanny-1", "ok"),
+        (True, 102, "nanny-1", "refused"),
+        (True, 101, "nanny-2", "refused"),
+        (False, 102, "nanny-1", "ok"),
+    ],
+)
+def test_a_guarded_rollback_needs_the_record_of_its_own_guest_and_snapshot(
+    tmp_path: Path, guards_state: bool, vmid: int, name: str, outcome: str
+) -> None:
+    bench = Bench(tmp_path)
+    Records(bench.jobs).add(Record(vmid=vmid, name=name, job_id="patch-1", made=5))
+    assert bench.run(guards_state=guards_state)[0] == outcome
+
+
+@pytest.mark.parametrize(("vmid", "name"), [(102, "nanny-2"), (101, "nanny-3")])
+def test_the_record_of_another_guest_or_snapshot_is_no_proof(tmp_path: Path, vmid: int, name: str) -> None:
+    bench = Bench(tmp_path)
+    Records(bench.jobs).add(Record(vmid=vmid, name=name, job_id="patch-1", made=5))
+    assert bench.run("nanny-2")[0] == "refused"
+
+
+def test_a_stopped_guest_stays_stopped_while_another_waits_for_its_start(tmp_path: Path) -> None:
+    bench = Bench(tmp_path, running=False)
+    start = pending_start.PendingStart(vmid=102, kind="lxc", order_id="reboot-1", since=0)
+    pending_start.add(pending_start.folder_of(bench.jobs), start)
+    assert (bench.run()[0], bench.node.running, bench.to_start) == ("ok", False, [102])
+
+
+@pytest.mark.parametrize(
+    ("step", "error", "is_unattended", "outcome", "changes"),
+    [
+        ("check", PoolShort("It is short."), True, "blocked", []),
+        ("check", PoolShort("It is short."), False, "refused", []),
+        ("run", GuestLocked("It is locked."), True, "blocked", ["start"]),
+        ("run", ProxmoxUnreachable("No answer."), True, "rollback_failed", ["start"]),
+        ("run", RollbackInterrupted("One disk has changed.", way_out=""), True, "rollback_failed", []),
+    ],
+)
+def test_a_rollback_may_be_repeated_and_its_guest_started_only_if_no_disk_has_changed(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    step: str,
+    error: Exception,
+    is_unattended: bool,
+    outcome: str,
+    changes: list[str],
+) -> None:
+    bench = Bench(tmp_path, running=False)
+    monkeypatch.setattr(GuestRollback, step, Mock(side_effect=error))
+    assert (bench.run(start=True, is_unattended=is_unattended)[0], bench.changes) == (outcome, changes)

@@ -12,6 +12,7 @@ from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.procedure import probe, protection, rollback
 from nanny_ops.machine.procedure.applications.update import RECREATE
 from nanny_ops.machine.procedure.job_facts import ProjectWork
+from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.remedies import decision
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import thin_pool
@@ -299,4 +300,15 @@ def test_no_guest_is_stopped_that_ha_would_not_start_again(
     others = [other for other in play.node.get("cluster/ha/status/current") if other["type"] != row["type"]]
     monkeypatch.setattr(play.node, "_managers", lambda: [*others, row])
     assert "HA is" in failure_of(prepared(play))
+    assert changes(play) == []
+
+
+def test_a_guest_whose_outside_data_changes_while_the_rollback_waits_is_not_rolled_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    play = Play(tmp_path, PLAN)
+    context = prepared(play)
+    monkeypatch.setattr(thin_pool, "rollback_obstacle", lambda *_: "" if play.time.slept else "It is short.")
+    monkeypatch.setattr(guard, "obstacle", lambda _: "A database has changed." if play.time.slept else "")
+    failure_of(context)
     assert changes(play) == []

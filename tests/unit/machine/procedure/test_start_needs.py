@@ -94,3 +94,26 @@ def test_what_cannot_be_read_does_not_count_as_present(monkeypatch: pytest.Monke
     monkeypatch.setattr(start_needs, "run", Mock(return_value=ended(-9, timed_out=True)))
     with pytest.raises(ProxmoxError, match="does not answer for /mnt/share"):
         start_needs.missing(Mock(), GUEST, {"mp0": "/mnt/share,mp=/a"})
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("conf", "missing"),
+    [
+        ({"hostpci0": "02:00.1;02:00.2"}, f"{PCI}0000:02:00.2 (hostpci0)"),
+        (
+            {"lxc": [["lxc.mount.entry", f"{one} x none bind"] for one in ("/there", "/gone")]},
+            "/gone (lxc.mount.entry)",
+        ),
+        ({"lxc": [["lxc.hook.pre-start", "/gone"]]}, ""),
+        ({"description": "bridge=gone9,mapping=gone", "unused0": "/gone"}, ""),
+        ({"net0": "bridge=vmbr0"}, "the bridge vmbr0 (net0)"),
+        ({"usb0": "mapping=stick"}, "the resource of the mapping stick (usb0)"),
+    ],
+)
+def test_every_need_of_a_start_is_looked_for_and_an_empty_answer_lists_nothing(
+    monkeypatch: pytest.MonkeyPatch, conf: dict[str, object], missing: str
+) -> None:
+    present = ("/there", f"{PCI}0000:02:00.1")
+    monkeypatch.setattr(start_needs, "run", lambda argv, **_: ended(int(argv[-1] not in present)))
+    assert start_needs.missing(Mock(get=Mock(return_value=None)), Guest("pve1", "lxc", 101), conf) == missing

@@ -10,6 +10,7 @@ import pytest
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine.procedure.outside_state import files, guard, sources
 from nanny_ops.machine.procedure.snapshot_record import Record
+from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox.bind_mounts.config import BindMount
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.patch_report import Protection
@@ -145,3 +146,23 @@ def test_the_node_reads_a_file_below_nested_mounts_from_the_inner_mount(monkeypa
 def test_an_incomplete_answer_makes_every_file_unreadable(guest: Guest) -> None:
     guest.failure = ended(0, f"{STAMP}\n".encode())
     assert files.stamps_in_guest(guest.context.target, [DATABASE, WAL]) == dict.fromkeys([DATABASE, WAL], "?")
+
+
+@pytest.mark.parametrize("has_database", [True, False])
+@pytest.mark.parametrize(
+    "own",
+    [None, Protection(kind="backup", name=RECORD.name), Protection(kind="snapshot", name="nanny-2")],
+    ids=["no protection", "a backup", "a snapshot without a record"],
+)
+def test_a_job_that_has_noted_nothing_searches_for_state_outside_the_guests_volumes(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, own: Protection | None, has_database: bool
+) -> None:
+    guest.context.journal.note_in_memory(protection=own)
+    monkeypatch.setattr(files, "find", lambda *_: ([DATABASE] * has_database, True))
+    assert guard.has_state(guest.context) is has_database
+
+
+def test_a_guest_whose_mounts_cannot_be_read_does_not_count_as_having_none(guest: Guest) -> None:
+    guest.play.node.before = Mock(side_effect=ProxmoxUnreachable("No answer."))
+    with pytest.raises(StepFailed):
+        guard.note_before(guest.context)
