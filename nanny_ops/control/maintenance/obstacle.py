@@ -41,11 +41,12 @@ class Hindrance(NamedTuple):
 
 
 def obstacle(
-    guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool, is_removable: bool = False
+    guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool, is_removable: bool = False, named: str = ""
 ) -> Hindrance:
     """Return why a guest may move to no node, and what would help.
 
     ``is_removable`` says that all snapshots in its way are such as the option ``remove_snapshots`` removes.
+    ``named`` stands for the guest in a command, instead of its VMID.
     """
     if standalone:
         return Hindrance("has no other node")
@@ -57,7 +58,7 @@ def obstacle(
         listed = ", ".join(names[:NAMED]) + (", ..." if len(names) > NAMED else "")
         causes.append(f"has snapshots on local disks ({listed})")
         automatic = " (with --remove-snapshots, a maintenance or its schedule does that)" if is_removable else ""
-        removal = _removal(guest, names) + automatic
+        removal = _removal(named or str(guest.vmid), names) + automatic
     if guest.kind == "lxc" and not options.restart_containers:
         causes.append("can only be migrated with a restart")
         flags.append("--restart-containers")
@@ -143,8 +144,8 @@ def _refusals(guest: DrainGuest) -> Iterator[str]:
             yield f"uses a local disk of guest {owner[1]} ({disk.volume})"
 
 
-def _removal(guest: DrainGuest, names: list[str]) -> str:
-    command = f"'nanny-ops snapshot prune --agent {guest.node} --guest {guest.vmid} --keep 0 --watch'"
+def _removal(named: str, names: list[str]) -> str:
+    command = f"'nanny-ops snapshot prune --guest {named} --keep 0 --watch'"
     ours = [name for name in names if name.startswith(PREFIX)]
     if any(map(is_kept_state, ours)):
         return (

@@ -13,6 +13,7 @@ from nanny_ops.control.failures import failure_history
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import Snapshot
 from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.guests import naming
 from nanny_ops.control.maintenance import obstacle
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
@@ -38,7 +39,11 @@ def choose(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     choice = maintenance_plan.OwnSnapshots()
     for guest in maintenance_plan.running_here(reading):
         names = obstacle.snapshots_in_the_way(guest)
-        if not names or not all(name.startswith(PREFIX) for name in names):
+        if not (ours := [name for name in names if name.startswith(PREFIX)]):
+            continue
+        target = f"{guest.kind}:{guest.vmid}"
+        choice.named[guest.vmid] = naming.in_command(run.tx, run.order.team_id, _scope(run, node), target)
+        if ours != names:
             continue
         if reason := _why_kept(run, _rows(run, node, guest.vmid, names), names):
             choice.kept[guest.vmid] = reason
@@ -93,9 +98,13 @@ def removed(tx: Tx, maintenance_id: str, agent_id: str = "") -> list[str]:
     return sentences
 
 
-def _rows(run: MaintenanceRun, node: MaintenanceNode, vmid: int, names: Sequence[str]) -> list[Snapshot]:
+def _scope(run: MaintenanceRun, node: MaintenanceNode) -> str:
     agent = maintenance_order.agent_of(run, node)
-    place = agent.cluster_pk or agent.id, vmid
+    return agent.cluster_pk or agent.id
+
+
+def _rows(run: MaintenanceRun, node: MaintenanceNode, vmid: int, names: Sequence[str]) -> list[Snapshot]:
+    place = _scope(run, node), vmid
     return [row for row in snapshot_store.managed_of(run.tx, [place]).get(place, []) if row.name in names]
 
 

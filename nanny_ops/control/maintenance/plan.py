@@ -33,6 +33,8 @@ class OwnSnapshots:
 
     removable: dict[int, list[str]] = field(default_factory=dict)
     kept: dict[int, str] = field(default_factory=dict)
+    #: The word for each guest in the command that removes its snapshots; another cluster may have the same VMID.
+    named: dict[int, str] = field(default_factory=dict)
 
 
 def cluster_gates(reading: ClusterReading, *, rebooting: bool = True, allow_quorum_loss: bool = False) -> list[Gate]:
@@ -70,10 +72,7 @@ def place(
     placements, no_capacity, tied = list[GuestPlacement](), list[str](), list[str]()
     standalone, own = reading.votes is None, own or OwnSnapshots()
     for bundle in _bundles(reading):
-        causes = {
-            guest.vmid: obstacle(guest, options, standalone=standalone, is_removable=guest.vmid in own.removable)
-            for guest in bundle
-        }
+        causes = {guest.vmid: _hindrance(guest, options, own, standalone=standalone) for guest in bundle}
         stuck = next((vmid for vmid, found in causes.items() if found.cause), None)
         tried = {name: _try(bundle, peer, reading) for name, peer in peers.items()}
         if stuck is None and (fitting := [name for name, (_, lack) in tried.items() if not lack]):
@@ -105,6 +104,11 @@ def place(
     waiting = [*locked, *_awaited_replications(reading, placements)]
     gates = [gate("room", no_capacity), gate("guests", tied, "failed") if tied else gate("guests", waiting)]
     return sorted(placements, key=lambda placement: placement.vmid), gates
+
+
+def _hindrance(guest: DrainGuest, options: MaintenanceOptions, own: OwnSnapshots, *, standalone: bool) -> Hindrance:
+    is_removable, named = guest.vmid in own.removable, own.named.get(guest.vmid, "")
+    return obstacle(guest, options, standalone=standalone, is_removable=is_removable, named=named)
 
 
 def _awaited_replications(reading: ClusterReading, placements: list[GuestPlacement]) -> list[str]:

@@ -45,7 +45,7 @@ def not_updated(*nodes: str) -> Change:
 @pytest.mark.parametrize(
     ("kind", "settings", "changes", "text"),
     [
-        ("qemu", {"storage": "thin"}, [snapshot], "snapshot prune --agent pve1 --guest 100 --keep 0"),
+        ("qemu", {"storage": "thin"}, [snapshot], "snapshot prune --guest 100 --keep 0"),
         ("qemu", {"storage": "zfs"}, [snapshot], "snapshots on local disks (nanny-before)"),
         ("lxc", {"storage": "thin"}, [lambda pve: pve.snapshot(100, "mine")], "(mine); remove them, or use"),
         ("qemu", {"scsi0": "zfs:base-900-disk-0/vm-100-disk-0,size=1G"}, [], "linked clone"),

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import asdict, replace
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +18,16 @@ from nanny_ops.control.db.tables.rollout import rollout_targets
 from nanny_ops.control.failures import failure_history
 from nanny_ops.control.failures.known_regression import KnownRegression
 from nanny_ops.control.failures.target_damage import Damage
-from nanny_ops.control.fleet.store import patch_status_store, snapshot_store, storage_store
-from nanny_ops.control.maintenance import own_snapshots
+from nanny_ops.control.fleet.store import (
+    inventory_store,
+    patch_status_store,
+    proxmox_store,
+    snapshot_store,
+    storage_store,
+)
+from nanny_ops.control.maintenance import own_snapshots, step
+from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
@@ -31,7 +40,7 @@ from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.drain import ClusterReading, DrainDisk
-from nanny_ops.protocol.maintenance import GuestPlacement
+from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode, MaintenanceOptions
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.regression import CRASHED, Regression, SuspectedUpdate
@@ -39,6 +48,7 @@ from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_cluster import GIB, SimulatedCluster
 from tests.fakes.simulated_fleet import Job
 from tests.support import careful
+from tests.unit.control import cluster_site
 from tests.unit.control.cluster_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
 from tests.unit.control.maintenance.stored_step import at_step
@@ -396,3 +406,46 @@ def test_no_snapshot_is_removed_while_its_rollout_has_yet_to_finish_with_the_gue
             lambda tx, state=state: tx.connection.execute(update(rollout_targets), {"state": state})
         )
         assert may_remove(week) is is_removed
+
+
+@pytest.mark.safeguard
+def test_no_snapshot_is_removed_after_a_failed_removal_or_beside_a_kept_state(week: Week) -> None:
+    def after_removal(run: MaintenanceRun, node: MaintenanceNode, **fields: Any) -> bool:
+        step._handle_removal(run, node, replace(run.order, kind="prune", **fields))
+        return 100 in own_snapshots.choose(run, node, week.cluster.read("pve1")).removable
+
+    store_snapshots(week)
+    week.set_disk([EARLIER, SNAPSHOT])
+    for vmid, outcome, is_removed in ((100, "ok", True), (100, "partial", False), (101, "partial", True)):
+        assert at_step(week, partial(after_removal, vmid=vmid, outcome=outcome)) is is_removed
+    week.database.write_now(with_later_row(name="nanny-kept-1"))
+    week.set_disk([EARLIER, "nanny-kept-1"])
+    assert at_step(week, partial(after_removal, outcome="ok")) is False
+
+
+@pytest.mark.safeguard
+def test_a_plan_awaits_the_recheck_of_any_patch_whose_snapshot_it_would_remove(week: Week) -> None:
+    rollout = week.start(all=False, select={"vmids": [100]}, policy=WATCHED, recheck_minutes=10)
+    store_snapshots(week, parent_id=rollout)
+    week.run(1)
+
+    def awaits(*names: str) -> bool:
+        placement = GuestPlacement(vmid=100, kind="lxc", name="web1", method="restart", snapshots_to_remove=[*names])
+        return at_step(week, own_snapshots.awaits_recheck, guests=[placement])
+
+    assert [awaits(EARLIER), awaits(EARLIER, SNAPSHOT)] == [False, True]
+    week.database.write_now(lambda tx: order_store.change(tx, rollout, status="completed"))
+    assert not awaits(EARLIER, SNAPSHOT)
+
+
+@pytest.mark.safeguard
+def test_the_advised_removal_names_a_guest_whose_vmid_and_name_another_cluster_has_too(week: Week) -> None:
+    twin = cluster_site.guest(100, "web1", "pve1", NOW, id="twin", scope="other", cluster_pk=None, reported_by="pve1")
+    week.database.write_now(lambda tx: inventory_store.add_guests(tx, [twin]))
+    own = week.database.read_now(lambda tx: proxmox_store.known_guest(tx, "main", 100))
+    for names in ([SNAPSHOT], [SNAPSHOT, "mine"]):
+        week.set_disk(names)
+        reading = week.cluster.read("pve1")
+        chosen = at_step(week, partial(own_snapshots.choose, reading=reading))
+        (placement,), _ = maintenance_plan.place(reading, MaintenanceOptions(**MOVING), own=chosen)
+        assert f"snapshot prune --guest {own.id} --keep 0" in placement.reason
