@@ -749,12 +749,16 @@ class TargetVerdict:
             record = result_record.merged(record, self._of_first_failure(self.search), found)
         return result_record.merged(record, self._of_repair(), self.kept()).replacing(data_loss=self.discarded())
 
+    def all_kept_states(self) -> list[KeptState]:
+        """Return the states that its earlier tries and its last patch have kept, oldest first."""
+        earlier = self.search.tries if self.search else []
+        return list(dict.fromkeys([*(state for one in earlier for state in one.kept_states), *self.kept_states]))
+
     def kept(self, *, in_full: bool = False) -> ResultRecord:
         """Return its kept states. Unless ``in_full``, only a state that may have missing data comes with commands."""
         earlier = self.search.tries if self.search else []
-        states = dict.fromkeys([*(state for one in earlier for state in one.kept_states), *self.kept_states])
         is_doubtful = any(one.doubts_data for one in (*(one.repair for one in earlier), self.repair) if one)
-        return data_loss.kept([*states], before_downgrades=in_full or is_doubtful)
+        return data_loss.kept(self.all_kept_states(), before_downgrades=in_full or is_doubtful)
 
     def discarded(self) -> list[str]:
         """Return the values of Data loss; a guest that was rolled back has at least one."""

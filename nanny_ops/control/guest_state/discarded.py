@@ -8,8 +8,6 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-import msgspec
-
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.failures.interface import outside_rollbacks_of_teams
 from nanny_ops.control.fleet.store import snapshot_store
@@ -98,14 +96,12 @@ def _recent(tx: Tx, history: History, now: datetime) -> defaultdict[str, list[Da
         # That of a rollout also has its earlier patches, and a rollback after the reboot.
         stored = of_targets.get((one.parent_id, *one.machine.place)) or of_orders.get(one.order_id)
         if stored and (values := (verdict := patch_verdict.read(stored)).discarded()):
-            tries = verdict.search.tries if verdict.search else []
-            names = _names([*(state for tried in tries for state in tried.kept_states), *verdict.kept_states])
             record = verdict.kept().adding(data_loss=values)
-            found[one.machine.id].append(DataLoss(one, record, states=names))
+            found[one.machine.id].append(DataLoss(one, record, states=_names(verdict.all_kept_states())))
     for order in store.rollbacks_by_admins(tx, history.teams, since, rollback.DONE):
         if machine := history.machines.at(status_update.place(tx, order), order.created_at):
             requested = Attempt(machine, order.created_at, Mark.ROLLED_BACK, order.id)
-            names = _names(msgspec.convert((order.result or {}).get("kept_states", []), list[KeptState]))
+            names = _names(rollback.kept_states(order))
             found[machine.id].append(
                 DataLoss(requested, rollback.discarded(tx, order), is_requested=True, states=names)
             )

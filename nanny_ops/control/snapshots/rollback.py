@@ -180,11 +180,16 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
 
 
+def kept_states(order: StoredOrder) -> list[KeptState]:
+    """Return the states that a rollback has kept."""
+    return msgspec.convert((order.result or {}).get("kept_states", []), list[KeptState])
+
+
 def discarded(tx: Tx, order: StoredOrder) -> ResultRecord:
     """Return the period that a completed rollback has discarded, and the state that it has kept."""
     scope, _ = status_update.place(tx, order)
     row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
-    states = msgspec.convert((order.result or {}).get("kept_states", []), list[KeptState])
+    states = kept_states(order)
     # The guest has written nothing since its shutdown for the kept state.
     end = next((parse_reported(one.made_at) for one in states), None) or order.finished_at
     start = (row.made_at or row.created_at) if row else None
