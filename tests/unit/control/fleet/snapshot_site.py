@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import snapshot
@@ -19,6 +20,8 @@ from nanny_ops.protocol.snapshot import SnapshotRow, description
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.unit.control import cluster_site
 from tests.unit.control.cluster_site import PERSON, TEAM
+
+OTHER_TEAM = "team-9"
 
 
 class Site:
@@ -48,6 +51,23 @@ class Site:
         if status in ("completed", "failed"):
             self.tell(done, told or self.report())
         return done.id
+
+    def copy(self, key: str, vmid: int = 100, **fields: Any) -> snapshot_store.Snapshot:
+        """Store or replace a row; by default a snapshot that has just been made, and whose name is its id."""
+        usual = {"team_id": TEAM, "scope": "c1", "kind": "snapshot", "name": key, "agent_id": "a1", "state": "kept"}
+        usual |= {"state_at": self.now, "created_at": self.now}
+        row = snapshot_store.Snapshot(id=key, target=f"lxc:{vmid}", vmid=vmid, **usual | fields)
+        self.write(lambda tx: snapshot_store.put(tx, row, known=bool(snapshot_store.find(tx, key, [row.team_id]))))
+        return row
+
+    def add_other_team(self) -> None:
+        """Add the team ``OTHER_TEAM``, which has nothing yet."""
+        self.write(lambda tx: team_store.add(tx, OTHER_TEAM, "other", self.now))
+
+    def add_twin(self, **fields: Any) -> None:
+        """Add a guest 100 on a node pve1 of the cluster c2."""
+        twin = cluster_site.guest(100, "twin", "pve1", self.now, id="twin", scope="c2", cluster_pk=None, **fields)
+        self.write(lambda tx: inventory_store.add_guests(tx, [twin]))
 
     def report(self, **more: Any) -> PatchReport:
         """Return what a patch tells that has made a snapshot."""

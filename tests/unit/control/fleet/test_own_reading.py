@@ -8,12 +8,14 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control import scheduler
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import own_reading
 from nanny_ops.control.fleet.own_reading import OwnReading
-from nanny_ops.control.fleet.store import reading_store
+from nanny_ops.control.fleet.store import inventory_store, reading_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.protocol.text.clock import EPOCH, stamp
+from tests.unit.control.fleet.snapshot_site import OTHER_TEAM, Site
 from tests.unit.control.schedules.site import ScheduledFleet
 
 pytestmark = pytest.mark.safeguard
@@ -84,3 +86,24 @@ async def test_only_a_running_own_guest_whose_agent_can_be_asked_is_awaited(
     await wait.round(night.database, lambda: at)
     asked = night.database.read_now(lambda tx: reading_store.asked_between(tx, {"pve1"}, EPOCH, at))
     assert (bool(wait.wait_reason), bool(asked)) == (waits, waits)
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+async def test_the_wait_lasts_until_each_own_guest_of_any_team_is_read_or_the_clock_goes_back(
+    database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site, wait, read = Site(database, now), OwnReading(), set()
+    site.add_other_team()
+    site.add_twin(team_id=OTHER_TEAM, tags="nanny-ops")
+    site.write(lambda tx: inventory_store.mark_guests(tx, ["guest-100", "guest-101"], tags="nanny-ops"))
+    monkeypatch.setattr(own_reading.fresh_reading, "read_since", lambda _tx, scope, vmid, _since: (scope, vmid) in read)
+    places = {("c1", 100), ("c1", 101), ("c2", 100)}
+    for last in places:
+        await wait.begin(database, now)
+        read = places - {last}
+        assert await wait.round(database, lambda: now) == own_reading.INTERVAL
+        read = places
+        assert await wait.round(database, lambda: now) is None
+    read = set()
+    await wait.begin(database, now)
+    assert (await wait.round(database, lambda: now - timedelta(seconds=1)), wait.wait_reason) == (None, "")

@@ -211,3 +211,26 @@ def test_a_bind_snapshot_expires_as_usual_and_at_once_after_a_failed_removal(
     site.wait(hours=hours)
     site.lists(100, "nanny-1-bind", incomplete=incomplete)
     assert bool(site.database.read_now(lambda tx: snapshot_store.to_review(tx, site.now, 1))) is is_due
+
+
+@pytest.mark.safeguard
+def test_an_incomplete_snapshot_expires_only_if_it_is_ours_and_its_removal_has_failed(
+    database: Database, now: datetime
+) -> None:
+    site = Site(database, now)
+    site.copy("nanny-1-bind")
+    site.copy("nanny-2")
+    site.copy("nanny-3-bind", state="foreign")
+    site.copy("nanny-4-bind", state="made")
+    site.copy("nanny-kept-5-bind", kind="kept_state")
+    names = [row.name for row in site.rows()]
+
+    def expiring(**listed: bool) -> set[str]:
+        site.lists(100, *names, **listed)
+        return {row.name for row in site.rows() if row.expires_at}
+
+    site.wait(seconds=1)
+    assert expiring(incomplete=False) == set()
+    assert expiring(incomplete=True) == {"nanny-1-bind"}
+    site.wait(days=1)
+    assert expiring(incomplete=True) == {"nanny-1-bind", "nanny-kept-5-bind"}

@@ -1,17 +1,23 @@
 """A node maintenance keeps the windows of the node's guests, and a pause."""
 
+from dataclasses import replace
 from datetime import UTC, timedelta
+from typing import Any
 
 import pytest
 
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
+from nanny_ops.control.maintenance import allowed_time
 from nanny_ops.control.pause import switch
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.maintenance import GuestPlacement
 from nanny_ops.protocol.pause import PauseRequest
 from nanny_ops.protocol.window import WindowRequest
 from tests.unit.control.cluster_site import PERSON, TEAM, guest
 from tests.unit.control.maintenance.lab_site import Site
+from tests.unit.control.maintenance.site import Nodes
+from tests.unit.control.maintenance.stored_step import at_step
 
 
 def add_guest_with_window(site: Site, minutes: int) -> None:
@@ -80,3 +86,28 @@ def test_a_pause_brings_the_guests_back_and_reboots_nothing(site: Site) -> None:
     assert all("All changes are paused" in node.reason for node in found.nodes)
     with pytest.raises(Conflict, match="outage"):
         site.patch("pve2")
+
+
+MOVING = GuestPlacement(vmid=100, kind="qemu", name="web1", method="live", target="pve2")
+STAYING = replace(MOVING, method="stay", target="")
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_any_running_guest_that_moves_or_goes_down_brings_its_closed_window(nodes: Nodes) -> None:
+    cron = f"{(nodes.now + timedelta(hours=10)).astimezone(UTC):%H:%M}"
+    request = WindowRequest(name="own", cron=cron, duration_seconds=7200, tags=["money"], team_id=TEAM)
+    nodes.report("web1", tags="money")
+    nodes.database.write_now(lambda tx: window_service.create(tx, PERSON, request, nodes.now))
+    others = [replace(MOVING, vmid=vmid) for vmid in (999, 101)]
+
+    def is_stopped(*guests: GuestPlacement, **options: Any) -> bool:
+        return at_step(nodes, allowed_time.obstacle, options, step="check", guests=[*others, *guests]) is not None
+
+    assert [is_stopped(), is_stopped(MOVING), is_stopped(replace(MOVING, running=False))] == [False, True, False]
+    assert [is_stopped(STAYING), is_stopped(STAYING, reboot="never")] == [True, False]
+    assert is_stopped(MOVING, reboot="never")
+    emergency = {"mode": "apply", "emergency": "ticket 7"}
+    assert not is_stopped(MOVING, policy=emergency)
+    nodes.database.write_now(lambda tx: switch.pause(tx, PERSON, PauseRequest(), nodes.now))
+    assert is_stopped(policy=emergency)

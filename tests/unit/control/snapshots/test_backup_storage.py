@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import datetime
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -9,10 +10,11 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.store.storage_store import Storage
-from nanny_ops.control.snapshots import forecast_protection
+from nanny_ops.control.snapshots import backup_storage, forecast_protection
 from nanny_ops.control.snapshots.backup_storage import choose
 from nanny_ops.protocol.agents.policy import JobToken
-from tests.unit.control.cluster_site import TEAM
+from nanny_ops.protocol.text.clock import EPOCH
+from tests.unit.control.cluster_site import TEAM, guest
 
 GIB = 1024**3
 DISK = {"rootfs": "zfs:subvol-100-disk-0,size=20G"}
@@ -57,3 +59,31 @@ def test_without_pvestatd_a_guest_still_gets_a_backup_and_the_forecast_names_the
         {"scsi0": "local:100/a.qcow2", "scsi1": "archive:100/b.qcow2"}, silent, bind_snapshots=False
     ).remarks
     assert "pvestatd" in remark
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("nodes", "served", "chosen"),
+    [
+        pytest.param([], [], "local", id="no node"),
+        pytest.param([(None, None)], [], "local", id="server unread"),
+        pytest.param([(None, None), (["other", "nas"], None)], [], "nas", id="read by a second node"),
+        pytest.param([(["nas"], EPOCH)], [], "local", id="read by a node that is gone"),
+        pytest.param([(["nas"], None)], ["other", "nas"], "local", id="served by the guest"),
+    ],
+)
+def test_no_backup_goes_to_a_storage_that_the_guest_may_serve_itself(
+    monkeypatch: pytest.MonkeyPatch, nodes: list[tuple], served: list[str], chosen: str
+) -> None:
+    rows = {("pve1", one.name): one for one in (storage("local", 50), storage("nas", 10, kind="nfs"))}
+    rows["pve2", "far"] = storage("far", 0)
+    reports = {
+        index: SimpleNamespace(body={"remote_storages": names and [{"name": one} for one in names]}, gone_at=gone_at)
+        for index, (names, gone_at) in enumerate(nodes)
+    }
+    monkeypatch.setattr(storage_store, "of_scope", lambda *_: rows)
+    monkeypatch.setattr(backup_storage.inventory_store, "nodes_of", lambda *_: reports)
+    monkeypatch.setattr(backup_storage.storage_server, "served_by", lambda *_: SimpleNamespace(storages=served))
+    monkeypatch.setattr(backup_storage.policies, "get_policy", lambda *_: None)
+    tx, web = SimpleNamespace(found=lambda _key, read: read()), guest(100, "web1", "pve1", 0, body=DISK)
+    assert [backup_storage.of_guest(tx, None, web, wanted) for wanted in ("nas", "@auto", "")] == [chosen, chosen, ""]

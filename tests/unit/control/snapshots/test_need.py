@@ -1,6 +1,7 @@
 """No removal takes a copy that is still needed, unless an admin names its guest or a reminder has announced it."""
 
 import random
+from collections.abc import Sequence
 from dataclasses import asdict, replace
 from datetime import datetime, timedelta
 from typing import Any
@@ -32,11 +33,11 @@ from nanny_ops.protocol.kept_state import KeptState, method_of
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.pause import PauseRequest
 from nanny_ops.protocol.prune import PruneRequest, Pruning
-from nanny_ops.protocol.regression import Regression
+from nanny_ops.protocol.regression import ENDED, Regression
 from nanny_ops.protocol.snapshot import SnapshotRow, backup_name
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.cluster_site import PERSON, TEAM
-from tests.unit.control.fleet.snapshot_site import Site
+from tests.unit.control.fleet.snapshot_site import OTHER_TEAM, Site
 from tests.unit.control.snapshots.test_snapshot_retention import TERMS
 
 pytestmark = [pytest.mark.safeguard, pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
@@ -47,10 +48,12 @@ DAMAGE = Damage(order_id="patch-1", text="nginx is down.")
 class Guest(Site):
     """Guest 100, whose patch has taken the snapshot nanny-1."""
 
-    def keeps(self, name: str = SNAPSHOT, before: Any = "rollback", **more: Any) -> None:
+    def keeps(
+        self, name: str = SNAPSHOT, before: Any = "rollback", others: Sequence[KeptState] = (), **more: Any
+    ) -> None:
         base = "nanny-1" if name == STREAM else ""
         state = KeptState(name=name, method=method_of(name), before=before, made_at=stamp(self.now), base=base, **more)
-        report = replace(self.report(name="nanny-1"), kept_states=[state])
+        report = replace(self.report(name="nanny-1"), kept_states=[*others, state])
         patch = self.operation(self.patch(100, told=report))
         self.write(lambda tx: patch_store.add_report(tx, patch, asdict(report)))
 
@@ -58,6 +61,10 @@ class Guest(Site):
         status = self.write(lambda tx: patch_status_store.find(tx, "c1", "lxc:100"))
         status = status or PatchStatus("c1", "lxc:100", TEAM)
         self.write(lambda tx: failure_history.put(tx, status, failure_history.FailureHistory(**history)))
+
+    def codes(self, *rows: snapshot_store.Snapshot) -> dict[str, str]:
+        """Return the code of each need, by the id of its row."""
+        return {key: one.code for key, one in self.write(lambda tx: need.why_needed(tx, rows, self.now)).items()}
 
     def fails(self, **more: Any) -> None:
         symptom = Regression(key="k", signal="service", subject="nginx.service", patch_id="patch-1")
@@ -265,3 +272,107 @@ def test_the_state_of_a_destroyed_guest_gets_no_reminder(guest: Guest) -> None:
     guest.keeps()
     guest.write(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], gone_at=guest.now))
     assert (guest.swept(days=100), guest.reminders()) == ([], [])
+
+
+def test_a_broken_guest_needs_only_its_own_copies_whichever_team_has_it(guest: Guest) -> None:
+    guest.add_other_team()
+    own, foreign = guest.copy("own"), guest.copy("foreign", state="foreign")
+    others = guest.copy("neighbour", 101), guest.copy("twin", scope="c2")
+    stranger = guest.copy("stranger", scope="c3", team_id=OTHER_TEAM)
+    history = failure_history.FailureHistory(damage=DAMAGE)
+    guest.write(lambda tx: failure_history.put(tx, PatchStatus("c3", "lxc:100", OTHER_TEAM), history))
+    guest.has(damage=DAMAGE)
+    assert guest.codes(*others, own, foreign, stranger) == {"own": "needs_repair", "stranger": "needs_repair"}
+    for run in (guest.database.read_now, guest.write):
+        found = run(
+            lambda tx: [list(need.of_guest(tx, *one, guest.now)) for one in (("c1", 101), ("c2", 100), ("c1", 100))]
+        )
+        assert found == [[], [], ["own"]]
+
+
+def test_after_a_loss_a_later_copy_stays_only_if_it_is_a_kept_state_or_its_task_is_gone(guest: Guest) -> None:
+    guest.has(has_failed=True, loss=DAMAGE, lost_at=guest.now)
+    guest.wait(days=1)
+    later = guest.patch(status="running")
+    rows = guest.copy("later", operation_id=later), guest.copy("orphan", operation_id="deleted")
+    state = guest.copy("state", operation_id=later, kind="kept_state")
+    assert guest.codes(*rows, state) == {"orphan": "needs_repair", "state": "needs_repair"}
+    guest.has(has_failed=True, in_a_row=failure_history.MAX_FAILURES + 1)
+    assert guest.codes(*rows) == {"later": "needs_repair", "orphan": "needs_repair"}
+
+
+def test_any_open_failure_keeps_the_copies_from_before_it_and_that_of_its_patch(guest: Guest) -> None:
+    symptom = Regression(key="k", signal="service", subject="nginx.service", patch_id="patch-1")
+    failing = KnownRegression(symptom=symptom, found_at=guest.now, last_seen_at=guest.now)
+    closed = [replace(failing, is_accepted=True), replace(failing, symptom=replace(symptom, state=ENDED))]
+    earlier = replace(failing, symptom=replace(symptom, patch_id="other"), found_at=guest.now - timedelta(days=1))
+    before = guest.copy("before")
+    guest.wait(seconds=1)
+    rows = before, guest.copy("of the patch", operation_id="patch-1"), guest.copy("after")
+    guest.has(regressions=[*closed, earlier])
+    assert guest.codes(*rows) == {}
+    guest.has(regressions=[*closed, earlier, failing])
+    assert guest.codes(*rows) == {"before": "open_failure", "of the patch": "open_failure"}
+
+
+def test_a_stream_keeps_only_its_base_on_its_own_guest(guest: Guest) -> None:
+    guest.keeps(STREAM)
+    (base,) = guest.write(lambda tx: snapshot_store.of_guests(tx, "c1", [100]))
+    alike = guest.copy("twin", name="nanny-1", scope="c2"), guest.copy("neighbour", 101, name="nanny-1")
+    assert guest.codes(*alike, guest.copy("nanny-2"), base) == {base.id: "stream_base"}
+
+
+def test_each_kept_state_of_a_task_has_its_own_need(guest: Guest) -> None:
+    harmless = KeptState(name="nanny-kept-0", method="snapshot", before="downgrade", made_at=stamp(guest.now))
+    guest.keeps(others=[harmless])
+    rows = guest.write(lambda tx: snapshot_store.kept_states(tx, [TEAM]))
+    alike = guest.copy("twin", name=harmless.name, kind="kept_state", scope="c2", operation_id="deleted")
+    guest.wait(days=15)
+    assert guest.codes(*rows, alike) == {
+        row.id: "discarded" for row in (*rows, alike) if row.name == SNAPSHOT or row is alike
+    }
+
+
+def test_a_backup_outlasts_its_guest_and_so_does_the_copy_of_a_guest_that_is_only_unreported(guest: Guest) -> None:
+    places = {"snapshot": (103, SNAPSHOT), "backup": (103, BACKUP), "unreported": (999, SNAPSHOT)}
+    rows = [guest.copy(key, vmid, name=name, kind="kept_state") for key, (vmid, name) in places.items()]
+    assert guest.codes(*rows) == {"backup": "discarded", "unreported": "discarded"}
+    assert guest.write(lambda tx: need.why_needed(tx, rows, guest.now))["unreported"].limit == ""
+
+
+def test_an_incomplete_state_is_given_up_only_after_its_own_removal_has_failed(guest: Guest) -> None:
+    bind, past, future = f"{SNAPSHOT}-bind", guest.now, guest.now + timedelta(seconds=1)
+    for name, expires_at, incomplete, is_needed in (
+        (bind, past, bind, False),
+        (bind, past, "nanny-2-bind", True),
+        (bind, future, bind, True),
+        (bind, None, bind, True),
+        (SNAPSHOT, past, SNAPSHOT, True),
+    ):
+        listed = [{"name": one, "incomplete": one == incomplete} for one in ("nanny-2-bind", name)]
+        guest.write(
+            lambda tx, listed=listed: inventory_store.mark_guests(tx, ["guest-100"], body={"snapshots": listed})
+        )
+        row = guest.copy("state", name=name, kind="kept_state", expires_at=expires_at)
+        assert bool(guest.codes(row)) is is_needed, (name, expires_at, incomplete)
+
+
+def test_any_full_storage_of_the_guest_on_its_own_node_is_a_limit(guest: Guest) -> None:
+    rows = [guest.copy(key, vmid, name=SNAPSHOT, kind="kept_state") for key, vmid in (("here", 100), ("far", 101))]
+    guest.fills("roomy", None)
+    guest.fills("thin", guest.now)
+    disks = {"rootfs": "absent:vm-100-disk-0", "mp0": "roomy:vm-100-disk-1", "mp1": "thin:vm-100-disk-2"}
+    guest.write(lambda tx: inventory_store.mark_guests(tx, ["guest-100", "guest-101"], body=disks))
+    needs = guest.write(lambda tx: need.why_needed(tx, rows, guest.now))
+    assert {key: bool(one.limit) for key, one in needs.items()} == {"here": True, "far": False}
+
+
+def test_a_removal_is_withdrawn_for_any_needed_copy_that_the_admin_has_not_given_up(guest: Guest) -> None:
+    guest.patch()
+    guest.patch()
+    order = guest.operation(guest.asks(keep=0).orders[0].id)
+    guest.fails()
+    for given_up, is_withdrawn in (([0, 1], False), ([0], True)):
+        names = [order.request["snapshots"][index]["name"] for index in given_up]
+        changed = replace(order, request=order.request | {"given_up": names})
+        assert bool(guest.write(lambda tx, one=changed: prune.KIND.divert(tx, one, guest.now))) is is_withdrawn

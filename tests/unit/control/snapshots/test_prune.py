@@ -27,7 +27,7 @@ from nanny_ops.protocol.prune import PruneRequest, PruneResult, Pruning, Removal
 from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import from_micros, stamp
 from tests.unit.control.cluster_site import PERSON, TEAM
-from tests.unit.control.fleet.snapshot_site import Site
+from tests.unit.control.fleet.snapshot_site import OTHER_TEAM, Site
 
 A1 = HostAgent("a1", TEAM, "pve1")
 VIEWER = Person("user-2", "viewer@example.com", "viewer", False, {TEAM: "viewer"})
@@ -400,3 +400,41 @@ def test_a_removal_obeys_the_policy_for_its_guest_on_the_node_that_has_it_now(ba
     rules = PolicyReport(file="/policy.toml", read_only=["100"])
     bare.write(lambda tx: policies.ingest(tx, A1, rules, bare.now))
     assert [(one.target, one.agent_id) for one in order(bare, keep=0).orders] == [("lxc:101", "a2")]
+
+
+@pytest.mark.safeguard
+def test_a_request_removes_nothing_of_a_team_in_which_the_person_only_views(bare: Site) -> None:
+    bare.add_other_team()
+    bare.patch()
+    answer = order(bare, replace(VIEWER, roles={TEAM: "viewer", OTHER_TEAM: "operator"}), keep=0)
+    assert (answer.orders, answer.spared) == ([], [])
+
+
+@pytest.mark.safeguard
+def test_a_removal_that_stalls_its_guest_waits_for_the_window_and_ends_with_it(
+    bare: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        prune.guest_disks, "snapshot_stalls", lambda _tx, guest: {"nfs": 1} if guest.vmid == 100 else {}
+    )
+    bare.patch(101)
+    bare.patch(100)
+    bare.wait(hours=73)
+    window = bare.now + timedelta(hours=1), bare.now + timedelta(hours=2)
+    assert [one.vmid for one in bare.write(lambda tx: prune.sweep(tx, bare.now, window_of=lambda *_: window))] == [101]
+    bare.wait(hours=1)
+    (placed,) = bare.write(lambda tx: prune.sweep(tx, bare.now, window_of=lambda *_: window))
+    assert (placed.vmid, placed.expires_at) == (100, window[1])
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("kind", "state"), [("backup", "kept"), ("kept_state", "foreign")])
+def test_a_backup_that_the_node_has_refused_to_remove_is_not_ordered_again(bare: Site, kind: str, state: str) -> None:
+    volume = "nas:backup/vzdump-lxc-100.tar.zst"
+    row = bare.copy("own", kind=kind, name=volume, operation_id=bare.patch(), expires_at=bare.now)
+    twin = bare.copy("twin", kind=kind, name=volume, scope="c2", expires_at=bare.now)
+    (placed,), _ = bare.write(lambda tx: prune.draft_orders(tx, [row], "u", NEVER, bare.now, given_up=["own"]))
+    removals = [Removal(name="unasked", outcome="removed"), Removal(name=row.name_on_node, outcome="refused")]
+    bare.write(lambda tx: prune.KIND.on_result(tx, placed, PruneResult(outcome="partial", removals=removals), bare.now))
+    found = bare.write(lambda tx: [snapshot_store.find(tx, key, [TEAM]) for key in ("own", "twin")])
+    assert found == [replace(row, state=state, expires_at=None), twin]

@@ -1,6 +1,7 @@
 """When the control plane orders no rollback."""
 
 from contextlib import nullcontext
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
@@ -16,7 +17,7 @@ from nanny_ops.control.orders import leases, order_kind, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patch_records.store import patch_store
 from nanny_ops.control.snapshots import prune, rollback
-from nanny_ops.errors import Conflict
+from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.machine.trust.policy import Policy, report
 from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.prune import PruneRequest
@@ -158,3 +159,23 @@ def test_an_automatic_rollback_guards_outside_data_though_the_patch_has_seen_no_
     patch = site.operation("patch-1")
     site.write(lambda tx: patch_store.add_report(tx, patch, {"outside_state": {"files": files}}))
     assert draft_automatic(site).get("guards_state", False) is bool(files)
+
+
+def test_no_rollback_is_ordered_to_a_kept_state_or_to_the_snapshot_of_another_guest(site: Site) -> None:
+    site.copy("nanny-kept-1", kind="kept_state", operation_id="patch-1")
+    site.copy("nanny-neighbour", 101, operation_id="patch-1")
+    site.copy("nanny-twin", scope="c2", operation_id="patch-1")
+    with pytest.raises(Conflict, match="is a kept state"):
+        order(site, "nanny-kept-1")
+    for name in ("nanny-neighbour", "nanny-twin"):
+        with pytest.raises(ValidationFailed):
+            order(site, name)
+
+
+def test_a_rollback_follows_no_earlier_one_that_waits_behind_a_removal(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    waiting = [replace(site.operation("patch-1"), id=f"{kind}-1", kind=kind) for kind in ("prune", "rollback")]
+    monkeypatch.setattr(rollback.prune_store, "open_on", lambda *_: waiting)
+    with pytest.raises(Conflict, match="rollback-1"):
+        draft_automatic(site)

@@ -18,10 +18,13 @@ from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patch_records import options
 from nanny_ops.control.patch_records.spec import PatchSpec, SnapshotLimits
+from nanny_ops.control.pause import switch
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.snapshots import rollback, snapshot_retention
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, PatchOptions
+from nanny_ops.protocol.pause import PauseRequest
+from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text import clock
 from tests.support.console_site import Reporter
 from tests.unit.control.cluster_site import PERSON, TEAM
@@ -216,3 +219,22 @@ def test_the_age_at_an_expiry_counts_from_the_snapshot_or_else_from_its_report(
     row = replace(row, made_at=made_at, expires_at=site.now + timedelta(hours=100))
     site.write(lambda tx: snapshot_store.put(tx, row, known=True))
     assert limits_of(site).hours == hours
+
+
+def test_a_job_gets_the_longest_time_of_its_own_guest_and_no_limit_during_a_pause(site: Site) -> None:
+    for key, hours in (("a", 80), ("b", 100), ("c", 90)):
+        site.copy(key, expires_at=site.now + timedelta(hours=hours))
+    site.copy("neighbour", 101)
+    site.copy("twin", scope="c2")
+    assert limits_of(site, snapshot_keep=1) == SnapshotLimits(1, 100)
+    site.write(lambda tx: switch.pause(tx, PERSON, PauseRequest(), site.now))
+    assert limits_of(site, snapshot_keep=1) == SnapshotLimits(ANY_COUNT, ANY_AGE)
+
+
+def test_a_patch_without_a_snapshot_also_gets_the_needed_copies_by_their_names_on_the_node(site: Site) -> None:
+    rows = [site.copy(name, kind="kept_state") for name in ("nanny-kept-1", "nas:backup/vzdump-lxc-100.tar.zst")]
+    spec = PatchSpec(mode="apply", protect="require-backup")
+    found = site.write(
+        lambda tx: snapshot_retention.with_snapshot_limits(tx, spec, agent_store.find(tx, "a1"), 100, site.now)
+    )
+    assert found.needed_copies == sorted([rows[0].name, backup_name(rows[1].name)])

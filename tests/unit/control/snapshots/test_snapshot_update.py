@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.snapshots import snapshot_update
+from nanny_ops.protocol.kept_state import LIFETIME, KeptState
 from tests.unit.control.fleet.snapshot_site import Site
 
 pytestmark = pytest.mark.safeguard
@@ -92,3 +93,22 @@ def test_a_late_report_brings_no_snapshot_back(site: Site, kept: bool, state: st
     site.lists(100)
     site.tell(site.operation(key), site.report(kept=kept))
     assert [(row.state, row.removed_by) for row in stored(site)] == [(state, None if kept else key)]
+
+
+def test_only_a_state_without_discarded_data_expires_and_a_late_clock_shortens_nothing(site: Site) -> None:
+    order = replace(site.operation(site.patch(status="running")), started_at=site.now)
+    harmless = KeptState(name="harmless", method="snapshot", before="downgrade", made_at="2001-01-01T00:00:00Z")
+    site.copy("removed", kind="kept_state", state="removed")
+    states = [
+        replace(harmless, name="removed"),
+        harmless,
+        replace(harmless, name="intact", is_last_copy=True),
+        replace(harmless, name="discarded", before="rollback"),
+    ]
+    site.write(lambda tx: snapshot_update.remember_kept_states(tx, order, states, site.now))
+    rows = site.write(lambda tx: snapshot_store.kept_states(tx, [order.team_id]))
+    assert {row.name: row.expires_at for row in rows} == {
+        "harmless": site.now + LIFETIME,
+        "intact": None,
+        "discarded": None,
+    }
