@@ -13,6 +13,7 @@ from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.downgrades import choices, steps, symptoms
 from nanny_ops.control.downgrades import plan as downgrade_plan
 from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.downgrades.search import planning
 from nanny_ops.control.failure_details import downgrade_offer
@@ -98,6 +99,10 @@ class Guest:
         usual = {"agent_id": "pve1", "vmid": 100, "name": "shop", "place": PLACE, "options": PatchOptions()}
         stored = {"request": DowngradeSpec(**usual | spec), "result": msgspec.to_builtins(progress)}
         return self.orders.add("downgrade", kind="downgrade", status=status, **stored)
+
+    def run(self, progress: Progress, **spec: Any) -> ParentOrder:
+        """Return a downgrade or a search at the start of a transaction."""
+        return ParentOrder(None, self.add_downgrade(progress, **spec), NOW)
 
     def _history(self) -> failure_history.FailureHistory:
         return failure_history.FailureHistory(**vars(failure_history.of(self.status)), versions=self.versions)

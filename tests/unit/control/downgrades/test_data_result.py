@@ -4,10 +4,16 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.downgrades import data_result
+from nanny_ops.protocol.kept_state import KeptState
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.remedies import DataCheck
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text.clock import stamp
 from tests.unit.control.downgrades.site import Node, Record
 from tests.unit.control.downgrades.test_advance import ALL_NEW
 from tests.unit.control.downgrades.test_search import show, start
+from tests.unit.protocol.test_downgrade import NOW
 
 pytestmark = pytest.mark.safeguard
 DB = "/var/lib/nginx/db"
@@ -64,3 +70,30 @@ def test_a_search_that_has_destroyed_data_stops_and_reinstalls_the_updates(node:
     steps = [one["downgrade"]["packages"] for one in node.records if one["downgrade"]]
     assert ("nginx" in steps[-2], steps[-1]) == (True, [])
     assert "nanny-kept-" in fields(run)["kept_state"]
+
+
+def step(name: str, *, rolled_back: bool = False, **check: Any) -> PatchReport:
+    state = KeptState(name=name, method="snapshot", before="downgrade", made_at=stamp(NOW))
+    return PatchReport(kept_states=[state], data_check=DataCheck(**check), rolled_back=rolled_back)
+
+
+GONE: dict[str, Any] = {"smaller_files": [DB], "destroyed_files": [DB]}
+
+
+@pytest.mark.parametrize(
+    ("reports", "named", "is_lost"),
+    [
+        ([PatchReport()], [], False),
+        ([PatchReport(), step("a"), step("b")], ["a"], False),
+        ([step("a"), step("b", smaller_files=[DB]), step("c", is_data_unread=True)], ["b", "c"], False),
+        ([step("a"), step("b", **GONE), PatchReport()], ["b"], True),
+        ([step("a"), step("b", rolled_back=True, **GONE)], ["b"], False),
+        ([step("a", rolled_back=True, **GONE), step("b", **GONE)], ["a", "b"], True),
+    ],
+)
+def test_each_doubtful_step_names_its_state_and_only_its_own_rollback_ends_a_loss(
+    reports: list[PatchReport], named: list[str], is_lost: bool
+) -> None:
+    record = data_result.added_to(ResultRecord(), reports)
+    assert [place.split()[1] for place in record.values("kept_state")] == named
+    assert bool(record.values("data_loss")) is is_lost

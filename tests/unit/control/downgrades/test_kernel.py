@@ -16,14 +16,21 @@ from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.downgrades import kernel as downgrade_kernel
+from nanny_ops.control.downgrades.parent_order import ParentOrder
+from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.fleet import kernel_pin
+from nanny_ops.control.gate import interruption
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.kernels import NodeKernels
 from nanny_ops.protocol.agents.metrics import SystemMetrics
 from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.kernel_trial import KernelPin
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.typed_command import said, typed
 from tests.unit.control.downgrades.site import Node
+from tests.unit.control.downgrades.stored_guest import Guest
 from tests.unit.control.downgrades.test_printed_commands import DOWNGRADE, Admin, admin  # noqa: F401
 from tests.unit.control.maintenance.site import CHANGES, Nodes
 
@@ -175,3 +182,24 @@ def test_offered_maintenance_is_done_only_with_the_pinned_kernel(
     nodes.reach("reboot")
     database.write_now(lambda tx: agent_store.change(tx, "pve1", kernel_version=boots))
     assert (nodes.after().nodes[0].state, nodes.changes()) == (state, CHANGES)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("owner", "name"),
+    [(policies, "require_allowed"), (policies, "require_downgrades"), (interruption, "require_undo_unpaused")],
+)
+def test_the_policy_and_a_pause_are_asked_again_before_the_kernel_is_pinned(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, owner: object, name: str
+) -> None:
+    def refuse(*_: Any, **__: Any) -> None:
+        raise Conflict(name)
+
+    outcomes = []
+    monkeypatch.setattr(interruption, "require_undo_unpaused", lambda *_: None)
+    monkeypatch.setattr(owner, name, refuse)
+    monkeypatch.setattr(ParentOrder, "finish", lambda _self, outcome, _record: outcomes.append(outcome))
+    with pytest.raises(Conflict, match=name):
+        downgrade_kernel.prepare(None, guest.machine, DowngradeRequest(**HOST), guest.orders.now)
+    downgrade_kernel.advance(guest.run(Progress(), kernel=OLD))
+    assert outcomes == ["refused"]

@@ -69,3 +69,29 @@ def test_a_service_s_own_package_is_one_of_the_updates_that_it_uses(first: str, 
 def test_another_tag_of_a_suspected_image_is_not_suspected_with_it() -> None:
     guilty, innocent = ("image:postgres:16", "sha256:1"), ("image:postgres:15", "sha256:2")
     assert rank(changes(guilty, innocent), [Suspect(name=guilty[0], why="image")], ()).likeliest == [guilty]
+
+
+@pytest.mark.safeguard
+def test_a_suspect_is_held_with_its_own_source_and_not_with_another_of_the_same_version() -> None:
+    patch = changes(("libudev1:amd64", "252.38"), *SYSTEMD, ("other", "252.38"), ("systemd-old", "1"))
+    sources = dict.fromkeys(("libudev1", "systemd", "udev", "systemd-old"), "systemd")
+    failure = failed_versions.of(rank(patch, [Suspect(name="udev", why="unit")], ()), patch, sources)
+    assert {name for name, _ in VersionTable().after_failure(failure).held} == {"libudev1:amd64", "systemd", "udev"}
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("tested", "held"),
+    [([], ["curl"]), (["grub-pc"], ["curl"]), (["curl"], ["grub-pc"]), (["curl", "grub-pc"], ["curl"])],
+)
+def test_a_guess_gives_way_if_the_failure_has_outlasted_its_downgrade(tested: list[str], held: list[str]) -> None:
+    patch = changes(CURL, GRUB)
+    failure = failed_versions.of(rank(patch, [Suspect(name="curl", why="library")], ()), patch, {}, tested)
+    assert ([name for name, _ in failure.suspects], failure.is_strong) == (held, False)
+
+
+@pytest.mark.safeguard
+def test_a_new_package_is_a_suspect_only_if_it_is_an_rpm_kernel_or_nothing_else_has_changed() -> None:
+    library, kernel = (PackageChange(name=name, version="1", action="install") for name in ("libnew", "kernel-core"))
+    for patch, names in (([library, kernel, *changes(CURL)], {"kernel-core", "curl"}), ([library], {"libnew"})):
+        assert {name for name, _ in failed_versions.of(rank(patch, [], ()), patch, {}).versions} == names

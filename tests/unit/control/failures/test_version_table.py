@@ -121,3 +121,40 @@ def test_whatever_the_evidence_the_same_updates_fail_at_most_twice(seed: int) ->
             assert failures <= 2
             assert len({row.key for row in table.rows}) == len(table.rows)
         assert faulty <= set(table.held)
+
+
+def test_a_pass_ends_no_hold_of_a_version_that_is_still_offered_and_a_clearing_no_acceptance() -> None:
+    table = EMPTY.blaming([A, B, C]).accepting([C])
+    assert table.after_pass([D], {"b"}).held == [B]
+    assert [row.key for row in table.clearing([A, C]).rows] == [B, C]
+
+
+def test_a_guess_is_not_blamed_while_one_replaced_candidate_or_a_second_guess_is_left() -> None:
+    table = EMPTY.after_failure(failure(A, B, C, guessed=A))
+    assert table.after_pass([B, ("c", "9")], {"a"}).blamed == []
+    assert (
+        EMPTY.after_failure(Failure(sources=[[A], [B], [C]], suspects=[A, B])).after_pass([C], {"a", "b"}).blamed == []
+    )
+
+
+def test_a_second_failure_leaves_an_undone_or_confirmed_suspect_blamed() -> None:
+    table = EMPTY.after_failure(failure(A, B, C, named=A))
+    for proven in (table.undoing([A], "downgrade"), table.blaming([A], "confirmed")):
+        assert proven.after_failure(failure(B, C)).blamed == [A]
+
+
+def test_a_release_for_one_target_ends_if_its_patch_leaves_the_target_broken() -> None:
+    table = EMPTY.blaming([A, B]).allowing([A, B])
+    assert (table.held, table.while_broken({"a"}).held) == ([], [B])
+
+
+def test_an_undone_version_stays_held_when_its_failure_is_accepted_or_another_is_the_cause() -> None:
+    table = EMPTY.blaming([A, B, C], "candidate").undoing([B], "downgrade")
+    assert table.accepting([A, B]).held == [B, C]
+    assert table.blaming([A]).held == [A, B]
+
+
+def test_only_the_blamed_versions_of_one_group_are_inseparable() -> None:
+    table = EMPTY.blaming([A, B, C, D], "confirmed", [[A, B], [C, D]])
+    assert (table.group_of(A), table.group_of(D)) == ([A, B], [C, D])
+    assert table.blaming([A]).group_of(A) == []
