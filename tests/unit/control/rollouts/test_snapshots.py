@@ -105,3 +105,11 @@ def test_the_end_of_a_run_takes_no_snapshot_from_a_guest_that_is_down_or_awaits_
     monkeypatch.setattr(rollout_store, "targets_among", lambda _tx, _id, keys: [shop] if shop.target in keys else [])
     snapshots.after_run(run)
     assert expiries == ({"p1": run.now} if expires else {})
+
+
+def test_a_later_snapshot_expires_even_if_the_guest_was_rolled_back_to_it(
+    orders: Orders, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    expiries = store(monkeypatch, "p0 p1 p2", "rolled_back")
+    snapshots.after_tries(orders.run(), target("partly failed passed"))
+    assert expiries == {"p1": orders.now, "p2": orders.now + 12 * HOUR}
