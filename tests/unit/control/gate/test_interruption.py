@@ -15,18 +15,30 @@ from nanny_ops.cli.operator.schedules import pause, schedule
 from nanny_ops.cli.operator.windows import window
 from nanny_ops.client import Client
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.accounts.store import audit_store
+from nanny_ops.control.accounts.store import audit_store, team_store
 from nanny_ops.control.assistant import fleet_checks
 from nanny_ops.control.assistant.fleet_view import FleetView
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.failures import condition
+from nanny_ops.control.fleet.target_id import TargetId
+from nanny_ops.control.gate import interruption
 from nanny_ops.control.installation.checks import pause as pause_check
+from nanny_ops.control.pause import store as pause_store
 from nanny_ops.control.pause import switch
+from nanny_ops.control.pause.store import StoredPause
 from nanny_ops.control.schedules import run as schedule_run
+from nanny_ops.control.windows import store as window_store
+from nanny_ops.control.windows.store import Window
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.pause import PauseRequest
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.support.form_fields import press
 from tests.support.operator_client import submit
 from tests.support.typed_command import said, typed
+from tests.unit.control import cluster_site
 from tests.unit.control.cluster_site import TEAM
+from tests.unit.control.gate import stored_order
 
 HOME = {"select": {"clusters": ["home"]}, "all": False}
 PLAIN = "--cluster home --protect none --probe none --recheck 0 --ring 100% --reboot never --time-zone UTC"
@@ -334,3 +346,98 @@ def test_a_refused_form_asks_for_the_reason(sim: SimulatedFleet, console: TestCl
         press(console, page, "Reboot")
     press(console, str(refused.value), "Reboot", emergency="ticket 7")
     assert "ticket 7" in emergencies(sim)
+
+
+DOWNGRADE = {"mode": "apply", "downgrade": {"packages": ["app"]}}
+#: The kind and the fields of orders for guest 100 of ``cluster_site``, unless they name another target.
+ORDERS: dict[str, tuple[str, dict[str, Any]]] = {
+    **{kind: (kind, {}) for kind in ("patch", "reboot", "restart", "prune", "rollback")},
+    "scan": ("patch", {"request": {"mode": "dry-run"}}),
+    "urgent": ("rollback", {"request": {"is_urgent": True}}),
+    "step": ("patch", {"parent_id": "rollout-1"}),
+    "downgrade": ("patch", {"parent_id": "downgrade-1", "request": DOWNGRADE}),
+    "search": (
+        "patch",
+        {"parent_id": "downgrade-1", "request": DOWNGRADE | {"downgrade": {"packages": [], "is_unattended": True}}},
+    ),
+    "emergency": ("patch", {"request": {"mode": "apply", "emergency": "ticket 7"}}),
+    "emergency_rollback": ("rollback", {"request": {"emergency": "ticket 7"}}),
+    "neighbour_rollback": ("rollback", {"target": "qemu:106", "vmid": 106}),
+    "unknown_rollback": ("rollback", {"target": "lxc:999", "vmid": 999}),
+    "node_patch": ("patch", {"target": "host", "vmid": None}),
+    "node_reboot": ("reboot", {"target": "host", "vmid": None}),
+    "other_node_reboot": ("reboot", {"target": "host", "vmid": None, "agent_id": "a2"}),
+}
+CHANGES = "patch reboot restart search node_reboot"
+ALL_CHANGES = f"{CHANGES} prune emergency node_patch other_node_reboot"
+
+
+def stop(tx: Tx, how: str, team_id: str, now: datetime) -> None:
+    """Store a pause, or a window of guest 100 that is open or closed now."""
+    if how == "pause":
+        pause_store.put(tx, StoredPause(team_id, "", "", now, None))
+        return
+    cron = f"0 {(now.astimezone(UTC).hour + (how == 'closed') * 12) % 24} * * *"
+    request = {"name": "own", "cron": cron, "duration_seconds": 7200, "time_zone": "UTC", "guest_ids": ["guest-100"]}
+    window_store.add(tx, Window("window-1", team_id, "own", request, 1, "admin", now, now))
+
+
+def break_guest(monkeypatch: pytest.MonkeyPatch) -> None:
+    states = {TargetId("c1", "lxc:100"): Condition(state="needs_repair")}
+    monkeypatch.setattr(condition, "at", lambda _tx, place: states.get(place, condition.WORKS))
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("how", "team_id", "is_broken", "refused", "overridable"),
+    [
+        ("pause", TEAM, False, ALL_CHANGES, "rollback downgrade neighbour_rollback unknown_rollback"),
+        ("pause", TEAM, True, ALL_CHANGES, "neighbour_rollback unknown_rollback"),
+        ("pause", "other", False, "", ""),
+        ("closed", TEAM, False, "", f"{CHANGES} rollback downgrade"),
+        ("closed", TEAM, True, "", CHANGES),
+        ("closed", "other", False, "", ""),
+        ("open", TEAM, False, "", ""),
+    ],
+)
+def test_a_pause_or_a_closed_window_stops_every_change_except_the_repair_of_a_broken_guest(
+    database: Database,
+    now: datetime,
+    monkeypatch: pytest.MonkeyPatch,
+    how: str,
+    team_id: str,
+    is_broken: bool,
+    refused: str,
+    overridable: str,
+) -> None:
+    def refusals(tx: Tx) -> Iterator[tuple[str, tuple[str, bool]]]:
+        for name, (kind, fields) in ORDERS.items():
+            try:
+                interruption.require_allowed(tx, stored_order.order(kind, now, **fields), now)
+            except Conflict as error:
+                yield name, (error.details["forbidden_by"], error.details["may_override"])
+
+    cluster_site.build(database, now)
+    database.write_now(lambda tx: (team_store.add(tx, "other", "other", now), stop(tx, how, team_id, now)))
+    if is_broken:
+        break_guest(monkeypatch)
+    cause = "pause" if how == "pause" else "window"
+    expected = dict.fromkeys(refused.split(), (cause, False)) | dict.fromkeys(overridable.split(), (cause, True))
+    assert database.read_now(lambda tx: dict(refusals(tx))) == expected
+
+
+@pytest.mark.safeguard
+def test_a_kernel_pin_passes_a_pause_only_with_a_reason_or_for_a_broken_target(
+    database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def ask(team_id: str, scope: str, emergency: str) -> None:
+        place = TargetId(scope, "lxc:100")
+        database.read_now(lambda tx: interruption.require_undo_unpaused(tx, team_id, place, emergency, now))
+
+    database.write_now(lambda tx: stop(tx, "pause", TEAM, now))
+    break_guest(monkeypatch)
+    for allowed in (("other", "c2", ""), (TEAM, "c1", ""), (TEAM, "c2", "ticket 7")):
+        ask(*allowed)
+    for emergency in ("", " "):
+        with pytest.raises(Conflict):
+            ask(TEAM, "c2", emergency)

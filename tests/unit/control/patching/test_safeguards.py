@@ -2,6 +2,7 @@
 
 import random
 from copy import deepcopy
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -11,8 +12,10 @@ from sqlalchemy import update
 
 from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.patching import safeguards
-from nanny_ops.protocol.agents.dialect import NANNYAGENT
+from nanny_ops.protocol.agents.dialect import API_V1, NANNYAGENT
+from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.rollout import RolloutTerms
+from tests.fakes.simulated_fleet import request
 
 pytestmark = pytest.mark.safeguard
 Json = dict[str, Any]
@@ -122,3 +125,85 @@ def test_nannyagent_patches_without_the_defaults_and_warns(nannyagent: TestClien
 def test_nannyagent_refuses_a_safeguard_that_is_named(nannyagent: TestClient, named: Json) -> None:
     assert nannyagent.post("/api/patches", json=WEB1 | named).status_code == 409
     assert nannyagent.post("/api/rollouts", json=APPLY | {"policy": {"mode": "apply"} | named}).status_code == 422
+
+
+@pytest.mark.parametrize(
+    ("select", "reboots"),
+    [
+        (None, True),
+        ({"tags": ["web"]}, True),
+        ({"kinds": ["lxc"], "agents": ["a1"]}, True),
+        ({"kinds": ["lxc", "host"]}, False),
+        ({"kinds": [], "agents": ["a1"]}, False),
+    ],
+)
+def test_a_careful_rollout_that_may_select_a_host_does_not_reboot(select: Json | None, reboots: bool) -> None:
+    assert ("reboot" in safeguards.rollout({"careful": True} | ({"select": select} if select else {}))) is reboots
+
+
+@pytest.mark.parametrize(
+    ("target", "protect"),
+    [({"vmid": 100}, "prefer-snapshot"), ({"vmid": "", "lxc_id": "100"}, "prefer-snapshot"), ({"vmid": ""}, "none")],
+)
+def test_a_guest_gets_a_snapshot_by_either_field_that_names_it(target: Json, protect: str) -> None:
+    assert safeguards.patch({"mode": "apply"} | target)["protect"] == protect
+
+
+@pytest.mark.parametrize(
+    ("named", "is_optional", "storage"),
+    [
+        ({}, True, "@auto"),
+        ({"protect": "none"}, True, ""),
+        ({"protect": "none", "probes": []}, False, ""),
+        ({"protect": "require-snapshot"}, False, ""),
+        ({"protect": "require-backup"}, False, "@auto"),
+        ({"probes": [TCP]}, False, "@auto"),
+    ],
+)
+def test_a_named_safeguard_is_required_and_no_backup_replaces_a_required_snapshot(
+    named: Json, is_optional: bool, storage: str
+) -> None:
+    found = safeguards.patch(WEB1 | named)
+    assert (found["optional_safeguards"], found["backup_storage"]) == (is_optional, storage)
+
+
+@pytest.mark.parametrize(
+    ("dialect", "changed", "are_left_out"),
+    [
+        (NANNYAGENT, {}, True),
+        (API_V1, {}, False),
+        (NANNYAGENT, {"optional_safeguards": False}, False),
+        (NANNYAGENT, {"protect": "require-snapshot"}, False),
+        (NANNYAGENT, {"probes": [{"kind": "services"}, TCP]}, False),
+    ],
+)
+def test_only_nannyagent_goes_without_safeguards_and_only_without_the_defaults(
+    dialect: str, changed: Json, are_left_out: bool
+) -> None:
+    terms = msgspec.convert(safeguards.patch(WEB1) | changed, PatchTerms)
+    assert safeguards.are_left_out(terms, SimpleNamespace(dialect=dialect)) is are_left_out
+
+
+@pytest.mark.parametrize(
+    ("mode", "by_hand", "targets", "has_canary"),
+    [("apply", True, 2, True), ("apply", False, 1, True), ("apply", True, 1, False), ("dry-run", False, 2, False)],
+)
+def test_only_a_dry_run_and_one_named_guest_lose_the_default_canary(
+    mode: str, by_hand: bool, targets: int, has_canary: bool
+) -> None:
+    def rings(*given: Any) -> list[Any]:
+        terms = request(policy={"mode": mode}, by_hand=by_hand, rings=msgspec.to_builtins(given))
+        return safeguards.rings_for(terms, targets)
+
+    assert (safeguards.CANARY in rings(safeguards.CANARY, safeguards.REST)) is has_canary
+    assert rings(safeguards.CANARY) == [safeguards.CANARY]
+
+
+@pytest.mark.parametrize("mode", ["apply", "dry-run"])
+def test_a_maintenance_and_its_plan_have_the_safeguards_of_a_node(mode: str) -> None:
+    assert safeguards_of(safeguards.maintenance({"policy": {"mode": mode}})["policy"]) == ("none", ["services"], False)
+
+
+def test_a_schedule_for_nodes_removes_no_snapshots_if_it_says_so() -> None:
+    found = [safeguards.schedule({"maintenance": given})["maintenance"] for given in ({}, {"remove_snapshots": False})]
+    assert [one["remove_snapshots"] for one in found] == [True, False]

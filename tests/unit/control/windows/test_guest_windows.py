@@ -6,9 +6,10 @@ from random import Random
 import pytest
 
 from nanny_ops.control.windows import guest_windows
-from nanny_ops.control.windows.guest_windows import Allowance
+from nanny_ops.control.windows.guest_windows import Allowance, GuestWindows
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.protocol.window import Blackouts, DateRange, WindowRequest
+from tests.unit.control.cluster_site import guest as stored_guest
 
 MONDAY = datetime(2027, 3, 1, tzinfo=UTC)
 
@@ -76,3 +77,24 @@ def test_any_closed_guest_forbids_a_step_and_any_open_window_of_a_guest_allows_i
     web, db = Allowance("web", [closed, opened]), Allowance("db", [closed])
     assert guest_windows.why_closed([web], MONDAY) == ""
     assert guest_windows.why_closed([web, db], MONDAY).startswith("db may be interrupted only")
+
+
+@pytest.mark.safeguard
+def test_a_guest_has_the_windows_that_name_its_id_or_any_of_its_tags() -> None:
+    by_id, by_tag = window("0 1 * * *", 1, guest_ids=["guest-7", "guest-100"]), window("0 2 * * *", 1, tags=["a", "DB"])
+    windows = GuestWindows([by_id, by_tag, window("0 3 * * *", 1, tags=["db"]), window("0 4 * * *", 1)])
+    guests = [
+        stored_guest(100, "namesake", "pve1", MONDAY, id="far-100", tags="guest-100"),
+        stored_guest(100, "named", "pve1", MONDAY),
+        stored_guest(101, "tagged", "pve1", MONDAY, tags="web;Db"),
+        stored_guest(100, "both", "pve1", MONDAY, tags="a"),
+    ]
+    found = {one.guest: [name.split()[1] for name in one.names] for one in windows.among([None, *guests])}
+    assert found == {"named": ["1"], "tagged": ["2", "3"], "both": ["1", "2"]}
+
+
+@pytest.mark.safeguard
+def test_a_guest_whose_window_never_opens_again_leaves_no_common_period() -> None:
+    past = Occurrences(WindowRequest(name="once", at="2027-02-01T00:00:00Z", duration_seconds=3600, time_zone="UTC"))
+    guests = [Allowance("web", [window("0 0 * * *", 1)]), Allowance("db", [past])]
+    assert (guest_windows.common(guests, MONDAY), bool(guest_windows.why_closed(guests, MONDAY))) == (None, True)
