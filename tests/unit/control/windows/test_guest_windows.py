@@ -5,9 +5,10 @@ from random import Random
 
 import pytest
 
+from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.windows import guest_windows
 from nanny_ops.control.windows.guest_windows import Allowance, GuestWindows
-from nanny_ops.control.windows.occurrence import Occurrences
+from nanny_ops.control.windows.occurrence import Occurrences, Span
 from nanny_ops.protocol.window import Blackouts, DateRange, WindowRequest
 from tests.unit.control.cluster_site import guest as stored_guest
 
@@ -98,3 +99,32 @@ def test_a_guest_whose_window_never_opens_again_leaves_no_common_period() -> Non
     past = Occurrences(WindowRequest(name="once", at="2027-02-01T00:00:00Z", duration_seconds=3600, time_zone="UTC"))
     guests = [Allowance("web", [window("0 0 * * *", 1)]), Allowance("db", [past])]
     assert (guest_windows.common(guests, MONDAY), bool(guest_windows.why_closed(guests, MONDAY))) == (None, True)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("guests", "at", "before", "hours"),
+    [
+        pytest.param([[(2, 2)], [(4, 2)]], 0, 72, None, id="one closes as the other opens"),
+        pytest.param([[(2, 2), (5, 2)], [(4, 2)]], 0, 72, (5, 6), id="they touch first and overlap later"),
+        pytest.param([[(2, 3)], [(4, 2)]], 0, 4, (4, 5), id="begins at the limit"),
+        pytest.param([[(2, 3)], [(4, 2)]], 0, 3, None, id="begins after the limit"),
+        pytest.param([[(2, 2)]], 2, 2, (2, 4), id="opens now"),
+        pytest.param([[(2, 2)]], 3, 3, (3, 4), id="is open"),
+        pytest.param([[(2, 2)]], 4, 72, (26, 28), id="closes now"),
+        pytest.param([[(6, 1), (2, 2), (4, 2), (8, 1)]], 0, 72, (2, 7), id="three adjoin and the fourth does not"),
+        pytest.param([[(1, 9)], [(2, 7)], [(4, 1)]], 0, 72, (4, 5), id="the third guest decides"),
+    ],
+)
+def test_a_common_period_includes_its_start_but_not_its_end_and_is_never_empty(
+    guests: list[list[tuple[int, int]]], at: int, before: int, hours: tuple[int, int] | None
+) -> None:
+    hour = timedelta(hours=1)
+    kept = [Allowance("shop", [window(f"0 {start} * * *", length) for start, length in own]) for own in guests]
+    found = guest_windows.common(kept, MONDAY + at * hour, MONDAY + before * hour)
+    assert (found and ((found.start - MONDAY) / hour, (found.end - MONDAY) / hour)) == hours
+
+
+@pytest.mark.safeguard
+def test_the_common_period_of_no_guests_has_no_end() -> None:
+    assert guest_windows.common([], MONDAY, MONDAY) == Span(MONDAY, NEVER)
