@@ -1,6 +1,7 @@
 """Stored schedules that install gain the snapshot and the health check, and keep their owners' choices."""
 
 from dataclasses import asdict
+from importlib import import_module
 from typing import Any
 
 import pytest
@@ -78,3 +79,29 @@ def test_a_schedule_without_automatic_downgrades_keeps_that_choice_or_says_that_
     assert stored.definition.policy.save_packages is saves
     said = [one for one in schedule_view.with_gains(stored, night.show()).warnings or () if "downgrade" in one]
     assert [warns in one for one in said] == [True] * bool(warns)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("terms", "gains"),
+    [
+        ({"rings": [{}, *CANARY]}, ""),
+        ({"rings": CANARY, "halt_on": "outcome"}, "protect backup_storage probes"),
+        ({"rings": [{}]}, "protect backup_storage probes"),
+        ({"versions": "tested"}, ""),
+        ({"policy": CHECKED}, "probes"),
+        ({"policy": {"mode": "dry-run"}}, ""),
+        ({"policy": {"mode": "apply", "probes": [{"kind": "tcp"}, {"kind": "services"}]}}, "protect backup_storage"),
+        ({"policy": CHECKED | {"probes": [{"kind": "tcp"}] * 63}}, "probes"),
+        ({"policy": CHECKED | {"probes": [{"kind": "tcp"}] * 64}}, ""),
+        ({"maintenance": {}}, "probes"),
+        ({"maintenance": {"remove_snapshots": True}}, ""),
+        ({"offline": True, "policy": WATCHED}, ""),
+        ({"offline": True, "policy": WATCHED | {"restart_services": False}}, "protect backup_storage"),
+        ({"offline": True, "policy": WATCHED | {"probes": []}}, "protect backup_storage probes"),
+    ],
+)
+def test_only_a_schedule_that_never_had_the_defaults_gains_what_it_lacks(terms: dict[str, Any], gains: str) -> None:
+    revision = import_module("nanny_ops.control.db.migrations.versions.0066_safeguards_of_schedules")
+    request = {"policy": {"mode": "apply"}, "halt_on": "verdict"} | terms
+    assert ([] if revision._had_defaults(request) else list(revision._gains(request))) == gains.split()
