@@ -5,6 +5,7 @@ import os
 import socket
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -122,3 +123,11 @@ def test_an_upgrade_replaces_the_command_but_not_a_command_line_of_the_admin(nod
     command.write_text(PROGRAM)
     assert not node_command.set_up(node, 100)
     assert command.read_text() == PROGRAM
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("foreign", [None, *node_command.COMMANDS])
+def test_no_command_is_written_if_either_name_belongs_to_another_program(foreign: str | None) -> None:
+    node = Mock(read=lambda path: "#!/bin/sh\n" if path == foreign else node_command.script(100, path))
+    assert node_command.set_up(node, 101) is (foreign is None)
+    assert node.write_program.call_count == (0 if foreign else len(node_command.COMMANDS))

@@ -7,6 +7,7 @@ are released, and ZFS does not destroy a busy volume.
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -14,10 +15,9 @@ from nanny_ops.machine.procedure.kept_state import recovery
 from nanny_ops.machine.procedure.kept_state.method import Plan
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.zfs_stream import Source
-from nanny_ops.protocol.kept_state import KeptState, Method
+from nanny_ops.protocol.kept_state import MAX_COMMAND, KeptState, Method
 from tests.support.waiting import TIME_LIMIT
 
-pytestmark = pytest.mark.process
 LABEL = "nanny-kept-1"
 _TOOLS = ("cat", "cut", "grep", "ln", "mkdir", "rm", "rmdir", "sh", "sleep", "tail")
 _PROGRAMS = {
@@ -83,6 +83,7 @@ def node_with(root: Path, method: Method) -> Node:
     ("method", "disk"),
     [("stream", f"--format=raw -a /dev/zvol/rpool/{LABEL}-scsi0"), ("backup", f"--format=qcow2 -a mnt/{LABEL}.disk0")],
 )
+@pytest.mark.process
 def test_a_new_node_opens_the_disks_in_a_stated_format_and_keeps_no_copy(
     tmp_path: Path, method: Method, disk: str
 ) -> None:
@@ -93,6 +94,7 @@ def test_a_new_node_opens_the_disks_in_a_stated_format_and_keeps_no_copy(
     assert node.leftovers() == []
 
 
+@pytest.mark.process
 def test_a_zfs_volume_that_a_scan_keeps_busy_for_a_moment_is_removed(tmp_path: Path) -> None:
     node = node_with(tmp_path, "stream")
     assert node.run(node.state.open_command)
@@ -101,6 +103,7 @@ def test_a_zfs_volume_that_a_scan_keeps_busy_for_a_moment_is_removed(tmp_path: P
     assert node.leftovers() == []
 
 
+@pytest.mark.process
 def test_nothing_is_created_if_guestmount_cannot_be_installed(tmp_path: Path) -> None:
     node = node_with(tmp_path, "stream")
     (tmp_path / "offline").touch()
@@ -108,6 +111,7 @@ def test_nothing_is_created_if_guestmount_cannot_be_installed(tmp_path: Path) ->
     assert node.leftovers() == []
 
 
+@pytest.mark.process
 def test_the_second_command_also_removes_what_a_failed_first_one_has_left(tmp_path: Path) -> None:
     node = node_with(tmp_path, "stream")
     (tmp_path / "encrypted").touch()
@@ -115,3 +119,59 @@ def test_the_second_command_also_removes_what_a_failed_first_one_has_left(tmp_pa
     assert node.leftovers()
     node.run(node.state.close_command)
     assert node.leftovers() == []
+
+
+def commands(method: Method, kind: str, volumes: dict[str, str], **storage: Any) -> KeptState:
+    plan = Plan(
+        method=method,
+        guest=Guest(node="pve1", kind=kind, vmid=101),
+        volumes=volumes,
+        storages={"thin": {"type": "lvmthin", "vgname": "pve"}, "other": storage},
+        sources={key: Source(f"tank/vm-101-{key}", Path("/tank")) for key in volumes},
+        backup_storage="pbs",
+    )
+    return recovery.with_commands(KeptState(name="state", method=method, before="rollback", made_at=""), plan, LABEL)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("method", "disk", "storage", "opens", "closes"),
+    [
+        ("snapshot", "d", {"type": "lvmthin", "vgname": "b"}, f"b/snap_d_{LABEL}", f"lvremove -y b/{LABEL}-mp0;"),
+        ("snapshot", "d", {"type": "rbd", "namespace": "n"}, "-o ro,noload,", f"rbd unmap rbd/n/d@{LABEL};"),
+        ("snapshot", "1/d.subvol", {"type": "btrfs", "path": "/b"}, "-o bind,ro,", f"umount /mnt/{LABEL}/rootfs "),
+        ("snapshot", "1/d.raw", {"type": "btrfs", "path": "/b"}, f"/b/images/1/d@{LABEL}", f"delete /b/{LABEL}-mp0;"),
+        ("snapshot", "1/d.qcow2", {"path": "/b"}, "umask 77", f"rm /b/{LABEL}-mp0;"),
+        ("stream", "d", {}, "zfs receive", f"zfs destroy -r tank/{LABEL}-mp0 "),
+        ("snapshot", "1/d.qcow2", {"path": "/b", "snapshot-as-volume-chain": 1}, "pct clone 101 $id", "destroy $id"),
+        ("snapshot", "d", {"type": "lvmthin"}, "--onboot 0", f"umount -R /mnt/{LABEL} && pct unmount $id && "),
+        ("backup", "d", {"type": "lvmthin", "vgname": "b"}, "pct restore $id state", f"id=$(cat /mnt/{LABEL}.id) && "),
+    ],
+)
+def test_a_second_volume_is_read_through_a_copy_and_only_that_copy_is_removed(
+    method: Method, disk: str, storage: dict[str, Any], opens: str, closes: str
+) -> None:
+    state = commands(method, "lxc", {"rootfs": "thin:vm-101-disk-0", "mp0": f"other:{disk}"}, **storage)
+    assert opens in state.open_command
+    assert closes in state.close_command
+    assert "101" not in state.close_command
+    assert f"mkdir -m 700 /mnt/{LABEL} && " in state.open_command
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("method", "end"),
+    [
+        ("stream", "rm -r /tank/nanny-kept/state"),
+        ("snapshot", " 101 state"),
+        ("backup", "--protected 0 && pvesh delete /nodes/pve1/storage/pbs/content/state"),
+    ],
+)
+def test_the_command_of_removal_names_only_the_kept_state(method: Method, end: str) -> None:
+    assert commands(method, "qemu", {"scsi0": "thin:a", "scsi1": "thin:b"}).remove_command.endswith(end)
+
+
+@pytest.mark.safeguard
+def test_commands_that_would_be_cut_are_left_out() -> None:
+    state = commands("snapshot", "lxc", {"rootfs": f"thin:{'d' * MAX_COMMAND}"})
+    assert (state.open_command, state.close_command, bool(state.remove_command)) == ("", "", True)

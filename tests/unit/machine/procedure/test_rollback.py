@@ -1,8 +1,10 @@
 """Going back to the snapshot, tried again where a lock is in the way."""
 
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,13 +19,16 @@ from nanny_ops.machine.procedure.remedies import decision
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import thin_pool
 from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.logic.health import Health
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import INSTALLATION, Watch
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.guest_node import GuestNode
 from tests.unit.lab.pve.test_snapshot_failures import SHORT
 from tests.unit.machine.jobs.test_way_back import ON_THIN, Node, failure_of
 from tests.unit.machine.procedure.stage import UNIT, Play, ended
+from tests.unit.protocol.logic.test_health import losses
 
 pytestmark = pytest.mark.safeguard
 
@@ -312,3 +317,47 @@ def test_a_guest_whose_outside_data_changes_while_the_rollback_waits_is_not_roll
     monkeypatch.setattr(guard, "obstacle", lambda _: "A database has changed." if play.time.slept else "")
     failure_of(context)
     assert changes(play) == []
+
+
+BOTH = "service:a:failed service:b:failed"
+
+
+@pytest.mark.parametrize(
+    ("case", "end", "are_suspected"),
+    [
+        ({}, StepEnd.LOSS_STAYS, False),
+        ({"left": "service:b:failed"}, StepEnd.LOSS_STAYS, True),
+        ({"whys": ["service", INSTALLATION], "script": Outcome.SCRIPT_FAILED}, StepEnd.LOSS_STAYS, True),
+        ({"script": Outcome.SCRIPT_FAILED}, StepEnd.ROLLBACK_FAILED, True),
+        ({"undo_losses": False}, StepEnd.ROLLBACK_FAILED, True),
+        ({"watch": None}, StepEnd.ROLLBACK_FAILED, True),
+        ({"watch": Watch(result="degraded")}, StepEnd.ROLLBACK_FAILED, True),
+        ({"left": "service:c:failed"}, StepEnd.ROLLBACK_FAILED, True),
+        ({"left": "", "health": "unknown"}, StepEnd.ROLLBACK_FAILED, True),
+        ({"left": "", "health": "as_before", "node": "pve2"}, StepEnd.ROLLED_BACK, True),
+        ({"node": "pve2"}, StepEnd.ROLLED_BACK_UNCHECKED, True),
+        ({"node": None}, StepEnd.LOSS_STAYS, False),
+        ({"node": None, "health": "unknown"}, StepEnd.ROLLED_BACK_UNCHECKED, True),
+        ({"started_on": "pve2"}, StepEnd.ROLLED_BACK_UNCHECKED, True),
+    ],
+)
+def test_the_check_after_a_rollback_clears_the_updates_only_if_every_loss_stays(
+    monkeypatch: pytest.MonkeyPatch, case: dict[str, Any], end: StepEnd, are_suspected: bool
+) -> None:
+    stages = {
+        "after": Mock(changes=losses(BOTH), watch=case.get("watch", Watch(result="broken"))),
+        "after_rollback": Mock(changes=losses(case.get("left", BOTH))),
+    }
+    suspects = [Mock(why=why) for why in case.get("whys", ["service"])]
+    facts = Mock(at=stages.get, rolled_back=True, suspects=suspects, script_outcome=case.get("script", Outcome.OK))
+    node, noted = case.get("node", "pve1"), dict[str, Any]()
+    pve = Mock(node="pve1", anywhere=Mock(side_effect=[Mock(node=node) if node else ProxmoxUnreachable("away")]))
+    plan = Plan(undo_losses=case.get("undo_losses", True))
+    context = Mock(journal=Mock(facts=facts), pve=pve, plan=plan, probes=[], remember=noted.update)
+    steps = Mock(pve=pve, start=lambda **_: Mock(node=case.get("started_on", "pve1")))
+    monkeypatch.setattr(rollback, "GuestRollback", lambda **_: steps)
+    monkeypatch.setattr(rollback, "_check", lambda _: Health(case.get("health", "worse")))
+    with suppress(StepFailed):
+        rollback.roll_back(context)
+    assert (noted["end"], "suspects" not in noted) == (end, are_suspected)
+    steps.run.assert_not_called()

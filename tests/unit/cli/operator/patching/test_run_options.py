@@ -1,6 +1,8 @@
 """``nanny-ops patch`` sends only the options that were typed, and the control plane adds the safeguards."""
 
+from contextlib import nullcontext
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from fastapi.testclient import TestClient
@@ -122,3 +124,74 @@ def test_an_empty_criterion_does_not_widen_a_schedule(run: Run, command: str, op
     run("schedule add weekly sun 02:00 --os debian --tag web")
     with pytest.raises(SettingsError, match=f"{option} is empty"):
         run(f"{command} {option} ,")
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("empty", ["", [], [""], [" ", ","]])
+@pytest.mark.parametrize("option", ["guest", "tag", "pool", "node", "cluster", "os", "kind", "updates"])
+def test_an_empty_criterion_is_refused_also_beside_another(option: str, empty: Any) -> None:
+    with pytest.raises(SettingsError, match=f"--{option} "):
+        run_options.to_terms({"tag": ["web"], "os": ["debian"]} | {option: empty})
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("given", "part", "fields"),
+    [
+        ({"exclude_tag": [""]}, "exclude", {"tags": []}),
+        ({"exclude_tag": ["a", "b,c"]}, "exclude", {"tags": ["a", "b", "c"]}),
+        ({"exclude_pool": ["a"], "exclude_node": ["b"]}, "exclude", {"pools": ["a"], "nodes": ["b"]}),
+        ({"exclude_guest": ["1,a,3-4", "2,b"]}, "exclude", {"vmids": [1, 2], "ranges": ["3-4"], "names": ["a", "b"]}),
+        ({"guest": ["101", "id:a", "id:b"]}, "select", {"vmids": [101], "guest_ids": ["a", "b"]}),
+        ({"pool": ["", "a"], "node": ["b"]}, "select", {"pools": ["a"], "nodes": ["b"]}),
+        ({"cluster": ["a"], "kind": ["lxc"]}, "select", {"clusters": ["a"], "kinds": ["lxc"]}),
+        ({"exclude": ["a", "b"], "images": False}, "policy", {"exclude": ["a", "b"], "update_images": False}),
+        ({"keep_backups": True, "rollback": "never"}, "policy", {"keep_backups": True, "rollback": "never"}),
+        ({"probe": ["none"]}, "policy", {"probes": []}),
+    ],
+)
+def test_every_value_of_a_limit_reaches_its_part_of_the_terms(given: dict, part: str, fields: dict) -> None:
+    assert run_options.to_terms(given) == {"policy": {}, "select": {}, "exclude": {}} | {part: fields}
+
+
+@pytest.mark.safeguard
+def test_each_hook_and_probe_is_sent_and_none_excludes_other_probes_at_any_place() -> None:
+    policy = run_options.to_policy({"pre_hook": ["a", "b"], "post_hook": ["c"], "probe": ["unit:a", "unit:b"]})
+    assert [(one["stage"], one["script_id"]) for one in policy["hooks"]] == [("pre", "a"), ("pre", "b"), ("post", "c")]
+    assert [one["unit"] for one in policy["probes"]] == ["a", "b"]
+    with pytest.raises(SettingsError):
+        run_options.to_policy({"probe": ["unit:a", "none"]})
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("typed", "guests"),
+    [
+        (None, None),
+        (["101", "103-105"], ["101", "103-105"]),
+        (["web", "db*"], ["web", "db*"]),
+        (["web,101", "db"], ["101", "id:guest-web", "id:guest-db"]),
+        *((["101", "web", pattern], SettingsError) for pattern in ("d*", "d?", "d[b]")),
+    ],
+)
+def test_names_among_vmids_become_ids_and_a_pattern_among_them_is_refused(
+    monkeypatch: pytest.MonkeyPatch, typed: list[str] | None, guests: Any
+) -> None:
+    known = [{"id": f"guest-{name}", "name": name} for name in ("db", "web")]
+    monkeypatch.setattr(run_options, "connect", lambda: nullcontext(Mock(inventory=lambda *_: known)))
+    with pytest.raises(SettingsError) if guests is SettingsError else nullcontext():
+        assert run_options._of_one_form(Mock(resilient_parsing=False), typed) == guests
+
+
+@pytest.mark.safeguard
+def test_a_ring_has_all_its_limits() -> None:
+    ring = run_options.parse_ring("canary,tag=a,tag=b,bake=30m,failures=2,concurrency=3")
+    assert ring == {"canary": True, "tags": ["a", "b"], "bake_seconds": 1800, "max_failures": 2, "concurrency": 3}
+    assert run_options.parse_ring("50%,failures=10%") == {"percent": 50, "max_failure_percent": 10}
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("text", ["", "tag=", "canary,name=", "canary,5", "concurrency=5%", "tags=a", "50%,60%"])
+def test_a_ring_with_an_empty_unknown_or_repeated_part_is_refused(text: str) -> None:
+    with pytest.raises(SettingsError):
+        run_options.parse_ring(text)

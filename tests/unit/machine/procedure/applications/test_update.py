@@ -3,16 +3,20 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 from unittest.mock import Mock
 
 import pytest
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import discovery, pull, recreation, update
 from nanny_ops.machine.procedure.applications.pull import Details
 from nanny_ops.machine.procedure.applications.update import outside_data
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.run import ProcessResult
-from nanny_ops.protocol.application import Applications, ImageDigest, ImagePlan, Project, Service
+from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.application import Applications, ImageDigest, ImagePlan, ImageUpdate, Project, Service
+from nanny_ops.protocol.operation import Outcome
 from tests.unit.machine.procedure.stage import DF, Play, ended
 
 pytestmark = pytest.mark.safeguard
@@ -135,3 +139,36 @@ def test_outside_data_counts_for_each_project_that_may_have_been_reached(
     works = [ProjectWork(project=name, updates=[], has_outside_data=name != "a") for name in "abc"]
     journal = Mock(begun=lambda _: was_begun, facts=Mock(image_work=works, projects_done=done))
     assert outside_data(Mock(journal=journal)) == projects
+
+
+@pytest.mark.parametrize(
+    ("case", "recreated", "whys"),
+    [
+        ({}, "abc", ["", "", ""]),
+        ({"is_unprotected": True}, "b", ["", "unprotected", "unprotected"]),
+        ({"is_cancelled": True}, "", ["not_reached"] * 3),
+        ({"record": MachineError("No answer.")}, "", ["not_reached"] * 3),
+        ({"damage": "A mount is missing."}, "abc", ["damaged"] * 3),
+        ({"outcome": Outcome.SCRIPT_FAILED}, "abc", ["", "failed", "not_reached"]),
+    ],
+)
+def test_projects_are_recreated_once_and_only_if_their_containers_are_known_and_protected(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, case: dict[str, Any], recreated: str, whys: list[str]
+) -> None:
+    context, run = Play(tmp_path).context(), Mock(return_value=RunResult(case.get("outcome", Outcome.OK), ""))
+    context.job = replace(context.job, images=ImagePlan(update=True, accepted=["b"]))
+    updates = [ImageUpdate(project=name, service="web", image=name) for name in "abc"]
+    works = [ProjectWork(project=one.project, updates=[one], has_outside_data=False) for one in updates]
+    context.remember(image_work=works)
+    monkeypatch.setattr(type(context), "cancelled", case.get("is_cancelled", False))
+    monkeypatch.setattr(update.unprotected, "applies", lambda _: case.get("is_unprotected", False))
+    monkeypatch.setattr(update.aftercare, "record", Mock(return_value={}, side_effect=case.get("record")))
+    monkeypatch.setattr(update.aftercare, "damage", lambda *_: case.get("damage", ""))
+    monkeypatch.setattr(update.addresses, "refresh", lambda *_: [])
+    monkeypatch.setattr(update, "recreation", Mock(run=run, projects_done=lambda _: 1, is_at_fault=lambda _: False))
+    update.recreate(context)
+    update.recreate(context)
+    assert "".join(work.project for call in run.call_args_list for work in call.args[1]) == recreated
+    assert [one.why for one in update.results(context)] == whys
+    suspected = "".join(one.project for one in context.journal.facts.changed_images)
+    assert suspected == ("" if "damage" in case else "ab" if "outcome" in case else recreated)

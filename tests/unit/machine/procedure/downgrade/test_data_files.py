@@ -69,3 +69,11 @@ def test_the_list_has_the_data_of_services_and_what_tells_its_format(tmp_path: P
 )
 def test_a_migration_that_an_installation_reports_is_that_of_its_package(step: str) -> None:
     assert list(signs.printed(f"{step}\nMigrating the database\n".encode())) == ["shop-db"]
+
+
+@pytest.mark.parametrize(
+    ("code", "output", "listing"),
+    [(0, "end\n", {}), (1, "end\n", None), (0, "", None), (0, "end\nfolder\t/srv/shop\tshop\t1\n", None)],
+)
+def test_a_list_that_is_incomplete_is_unknown_and_not_empty(code: int, output: str, listing: dict | None) -> None:
+    assert data_files.parse(QueryResult(code=code, output=output)) == listing

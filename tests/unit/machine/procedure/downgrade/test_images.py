@@ -1,5 +1,6 @@
 """What the node's record allows for images; tests/integration/applications has the real engine."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
@@ -243,3 +244,100 @@ def test_a_missing_image_is_named_by_its_id_because_a_restore_needs_the_newer_im
     with pytest.raises(MachineError, match=r"^The image 4+ of app:latest is gone, and cannot be pulled") as refused:
         fetcher.previous(found.applications.projects[0].services[0], f"sha256:{'4' * 64}", OTHER)
     assert "older" not in refused.value.message
+
+
+@pytest.mark.parametrize(
+    ("second", "planned"),
+    [
+        ({"service": "job"}, [("shop", "web"), ("shop", "job")]),
+        ({"project": "blog"}, [("shop", "web"), ("blog", "web")]),
+        ({"service": "gone"}, [("shop", "web")]),
+        ({"project": "gone"}, [("shop", "web")]),
+        ({"service": "gone", "image": "db:latest"}, None),
+        ({"project": "wiki"}, None),
+    ],
+)
+def test_each_image_is_fetched_for_its_own_service_or_the_whole_downgrade_is_refused(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, second: dict[str, str], planned: list | None
+) -> None:
+    services = [Service(name=name, image="app:latest", image_id=NEW) for name in ("web", "job")]
+    whys, fetched = {"shop": "", "wiki": "drifted", "blog": ""}, []
+    projects = [Project(name=name, services=services, why=why) for name, why in whys.items()]
+    monkeypatch.setattr(fetch.Fetcher, "previous", lambda _, service, *image: fetched.append((service.name, *image)))
+    context, updates = guest.context(), [UPDATE, replace(UPDATE, **second)]
+    with nullcontext() if planned else pytest.raises(MachineError):
+        works = images.plan(context, discovery.Found(Applications(projects=projects)), updates, [])
+    if planned:
+        assert [(work.project, one.service) for work in works for one in work.updates] == planned
+        assert fetched == [(service, OLD, OLD) for _, service in planned]
+        assert len(context.notes) == len(updates) - len(planned)
+
+
+@pytest.mark.parametrize(
+    ("second", "is_recreated", "is_watched"),
+    [
+        ({}, True, False),
+        ({"restarts": 1}, True, True),
+        ({"state": "restarting"}, True, True),
+        ({"health": "unhealthy"}, True, True),
+        ({"state": "exited", "exit_status": 1}, True, True),
+        ({"restarts": 1}, False, False),
+        ({"restarts": 1, "image_id": OTHER[:19]}, True, False),
+    ],
+)
+def test_the_recovery_of_each_troubled_container_whose_image_goes_back_is_watched(
+    monkeypatch: pytest.MonkeyPatch, second: dict[str, Any], is_recreated: bool, is_watched: bool
+) -> None:
+    usual = {"state": "running", "health": "", "restarts": 0, "image_id": NEW[:19], "serves": False}
+    before = {f"{images.CONTAINER}web": Mock(**usual), f"{images.CONTAINER}db": Mock(**usual | second)}
+    monkeypatch.setattr(images.health_baseline, "of_job", lambda _: Mock(before=Mock(containers=before)))
+    works = [Mock(containers=["web"]), Mock(containers=["db"] * is_recreated)]
+    facts = Mock(image_work=works, changed_images=[UPDATE, replace(UPDATE, old_image_id=NEW)])
+    context = Mock(journal=Mock(facts=facts))
+    images.check_recovery(context)
+    watched = [call.args[1].args[1] for call in context.step.call_args_list]
+    assert watched == [[f"{images.CONTAINER}db"]] * is_watched
+
+
+@pytest.mark.parametrize("later", [{"state": "restarting"}, {"started": 2}])
+def test_one_failing_container_among_working_ones_fails_the_recovery(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, later: dict[str, Any]
+) -> None:
+    usual = {"state": "running", "health": "", "started": 1}
+    looks = iter([{}, {"health": "starting"}, {"health": "starting"}, later])
+    monkeypatch.setattr(images, "_containers", lambda *_: [Mock(**usual), Mock(**usual | next(looks))])
+    monkeypatch.setattr(images, "_troubled", lambda _: ["web", "db"])
+    context = Play(tmp_path, Plan(downgrade=downgrade.Downgrade(packages=[APP]))).context()
+    assert images.check_recovery(context).outcome == "unhealthy"
+
+
+def test_no_image_goes_back_if_the_containers_cannot_be_read(guest: Guest, monkeypatch: pytest.MonkeyPatch) -> None:
+    found = discovery.Found(Applications(problem="No answer."))
+    monkeypatch.setattr(discovery, "discover", lambda *_, **__: found)
+    with pytest.raises(StepFailed) as refused:
+        guest.downgrade()
+    assert refused.value.problem.outcome == "agent_error"
+
+
+@pytest.mark.parametrize(("system", "is_refused"), [("", False), ("a", False), ("b", True)])
+def test_the_record_of_any_chosen_image_can_show_that_the_system_was_replaced(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, system: str, is_refused: bool
+) -> None:
+    context = guest.context()
+    (first,) = Record.of_images(context).read()
+    second = replace(first, update=replace(first.update, source="image:db:latest"), system=system)
+    unchosen = replace(first, update=replace(first.update, patch_id="op-0"), system="c")
+    monkeypatch.setattr(Record, "read", lambda _: [first, second, unchosen])
+    context.journal.note_in_memory(chosen_images=[first.update, second.update])
+    order = downgrade.Downgrade(packages=[APP, "image:db:latest"])
+    with pytest.raises(StepFailed) if is_refused else nullcontext():
+        assert ordered.begin(replace(context, plan=Plan(downgrade=order)), order) == []
+
+
+@pytest.mark.parametrize("order", [{"restore": ["image:db:latest"]}, {"restore": [APP], "packages": [APP]}])
+def test_a_step_restores_no_image_that_the_record_lacks_or_that_it_downgrades(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, order: dict[str, list[str]]
+) -> None:
+    with pytest.raises(StepFailed):
+        search(guest, monkeypatch, **order)
+    assert not any(one.downgraded for one in Record.of_images(guest.context()).read())

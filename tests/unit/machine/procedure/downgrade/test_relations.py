@@ -3,6 +3,7 @@
 import subprocess
 from itertools import combinations
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -88,3 +89,48 @@ def test_needs_stays_unknown_until_a_job_can_read_the_relations(guest: AptGuest)
     guest.answers["saved-relations"] = "app\t1\t\ttls-lib,\t,\ntls-lib\t1\t\t,\t,\n"
     guest.patch("2")
     assert {one.source: one.needs for one in guest.report.recent_updates} == {"app": ["tls"], "tls": []}
+
+
+def rules(installed: dict[str, str], saved: dict[str, str | None]) -> dict[str, str]:
+    """Return the needs and, after ``!``, the blockers of the updates a, b and c, from rows of their relations."""
+
+    def packages(version: str, rows: dict[str, Any]) -> list[relations.Package]:
+        rows = dict.fromkeys("abc", "||") | rows
+        lines = (f"{name}|{version}|{row}" for name, row in rows.items() if row is not None)
+        return relations.parse("\n".join(lines).replace("|", "\t").replace(" or ", " | "))
+
+    recent = [
+        RecentUpdate(source=name, packages=[ReplacedPackage(name=f"{name}:amd64", old_version="1", version="2")])
+        for name in "abc"
+    ]
+    found = relations.with_needs(recent, packages("2", installed), packages("1", saved))
+    words = {one.source: [*(one.needs or ()), *(f"!{name}" for name in one.blocked_by)] for one in found}
+    return {source: " ".join(its) for source, its in words.items() if its}
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("installed", "saved", "expected"),
+    [
+        ({"a": "|b (>= 1), c (<= 2)|"}, {}, {}),
+        ({"a": "|b:any (>= 2), c (>> 1)|"}, {}, {"a": "b c"}),
+        ({"a": "|gone or b (= 2)|"}, {}, {"a": "b"}),
+        ({"a": "|b (= 2) or other|", "other": "||"}, {}, {}),
+        ({"a": "|b (= 2)|"}, {"b": None}, {}),
+        ({"a": "|api (>= 2)|", "b": "x, api (= 2)||"}, {"b": "api||"}, {"a": "b"}),
+        ({"a": "api|api|api"}, {}, {}),
+        ({"other": "|a, b (>= 2)|", "third": "|b (>= 2)|"}, {}, {"b": "!other !third"}),
+        ({}, {"a": "|b (<< 2)|"}, {"b": "a"}),
+        ({}, {"a": "|b (>= 2)|"}, {"b": "!a"}),
+        ({}, {"a": "|b, removed|"}, {"a": "!removed"}),
+        ({"a": "api||"}, {"a": "|api|"}, {"a": "!api"}),
+        ({"a": "||b (<< 2), c (<< 2)"}, {}, {"a": "b c"}),
+        ({}, {"a": "||b (>= 2)"}, {"b": "a"}),
+        ({"other": "||gone, a (<< 2)"}, {}, {"a": "!other"}),
+        ({"other": "||"}, {"a": "||other"}, {"a": "!other"}),
+        ({}, {"a": "||b (<< 2)"}, {"a": "!b"}),
+        ({"a": "||b (>= 2)"}, {}, {}),
+    ],
+)
+def test_each_relation_becomes_a_need_or_blocks_the_downgrade(installed: dict, saved: dict, expected: dict) -> None:
+    assert rules(installed, saved) == expected
