@@ -12,6 +12,7 @@ import pytest
 from nanny_ops.errors import MachineError, ProxmoxError, VerbRefused
 from nanny_ops.machine.guest_starter import Starter
 from nanny_ops.machine.interface.verbs import JobResult, RebootJob
+from nanny_ops.machine.jobs import reboot_job
 from nanny_ops.machine.jobs.reboot_job import RebootRun, shutdown_seconds
 from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure.journal import Journal
@@ -403,3 +404,41 @@ def test_a_reboot_cuts_off_no_job(tmp_path: Path, changes: dict[str, bool], seco
     result = stage.execute()
     assert (result.outcome == "blocked", stage.begun) == (is_blocked, not is_blocked)
     assert ("dump-shop" in result.reason) == is_blocked
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("case", "asks_again"),
+    [
+        ({}, True),
+        ({"facts": {"rebooted": True}}, False),
+        ({"facts": {"left_stopped": True}}, False),
+        ({"facts": {"reboot_problem": "It did not shut down."}}, False),
+        ({"busy": [True]}, False),
+        ({"busy": ProxmoxError("No answer.")}, False),
+        ({"ready": ProxmoxError("HA stops it.")}, False),
+        ({"marker": "new"}, False),
+        ({"marker": ""}, False),
+    ],
+)
+def test_a_later_supervisor_asks_for_the_reboot_only_if_nothing_shows_an_earlier_request(
+    monkeypatch: pytest.MonkeyPatch, case: dict[str, Any], asks_again: bool
+) -> None:
+    monkeypatch.setattr(reboot_job.power, "busy", Mock(side_effect=case.get("busy", [False])))
+    facts = Mock(**{"rebooted": False, "left_stopped": False, "reboot_problem": ""} | case.get("facts", {}))
+    run = Mock(journal=Mock(facts=facts), _marker_or_none=lambda: case.get("marker", "old"))
+    run._require_ready.side_effect = case.get("ready")
+    assert RebootRun._was_never_asked(run, Mock(), "old") is asks_again
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("trial", "cluster"), [("", ""), ("The trial cannot be armed.", ""), ("", "Ceph needs this node.")]
+)
+def test_either_objection_alone_prevents_the_reboot_of_a_host(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, trial: str, cluster: str
+) -> None:
+    monkeypatch.setattr(reboot_job.TrialBoot, "objection", lambda _: trial)
+    monkeypatch.setattr(reboot_job.reboot_check, "objection_to", lambda *_: cluster)
+    stage = Stage(tmp_path, job=HOST)
+    assert (stage.execute().outcome, len(stage.asked)) == (("blocked", 0) if trial or cluster else ("ok", 1))

@@ -1,13 +1,16 @@
 """What a person is told of snapshots, and which ages may be typed."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
+import typer
 
 from nanny_ops.cli.operator.fleet import snapshot
 from nanny_ops.cli.operator.fleet.snapshot import _print_pruning, summary
-from nanny_ops.errors import Conflict
+from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.prune import KeptSnapshot, Prune, Pruning, Removal
 from nanny_ops.protocol.snapshot import SnapshotRow, SnapshotState
 
@@ -71,3 +74,43 @@ def test_the_agent_or_cluster_decides_between_guests_of_one_number(monkeypatch: 
     assert snapshot._where(client, "100", "", "a")["guest_id"] == "guest-a"
     with pytest.raises(Conflict):
         snapshot._where(client, "100", "", "")
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("name", "options", "reply", "error", "is_placed"),
+    [
+        ("web1", {}, "yes", None, True),
+        ("web1", {"yes": True}, "no", None, True),
+        ("web1", {}, "no", typer.Exit, False),
+        ("web1", {"yes": True, "dry_run": True}, "yes", None, False),
+        ("web1", {"yes": True}, "refused", Conflict, False),
+        ("db1", {}, "yes", NotFound, False),
+        (" ", {}, "yes", SettingsError, False),
+    ],
+)
+def test_a_confirmed_rollback_goes_to_the_newest_snapshot_that_a_task_made_and_that_is_not_gone(
+    monkeypatch: pytest.MonkeyPatch, name: str, options: dict, reply: str, error: type | None, is_placed: bool
+) -> None:
+    unusable = [replace(ROW, id="foreign", operation_id=None), replace(ROW, id="gone", there=False)]
+    rows = {("web1", "snapshot"): [*unusable, ROW, replace(ROW, id="older")], ("db1", "snapshot"): unusable}
+    preview = Mock(refusal="It is locked." if reply == "refused" else "")
+    client = Mock(snapshots=lambda _, guest_id, kind: rows[guest_id, kind], preview_rollback=lambda _: preview)
+    monkeypatch.setattr(snapshot, "connect", lambda: nullcontext(client))
+    monkeypatch.setattr(snapshot, "_where", lambda _client, guest, *_: {"guest_id": guest})
+    monkeypatch.setattr(snapshot, "_describe_rollback", lambda _: [])
+    monkeypatch.setattr(snapshot.prompt, "confirm", lambda _: reply == "yes")
+    with pytest.raises(error) if error else nullcontext():
+        snapshot.roll_back(name, watch=False, **options)
+    assert [call.args[0] for call in client.roll_back.call_args_list] == [ROW.id] * is_placed
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("dry_run", [False, True])
+def test_a_removal_is_requested_with_its_place_and_its_limits(monkeypatch: pytest.MonkeyPatch, dry_run: bool) -> None:
+    client = Mock(prune=Mock(return_value=Mock(orders=[], spared=[])))
+    monkeypatch.setattr(snapshot, "connect", lambda: nullcontext(client))
+    monkeypatch.setattr(snapshot, "_where", lambda _client, guest, *_: {"guest_id": guest, "agent_id": ""})
+    monkeypatch.setattr(snapshot, "_print_pruning", Mock())
+    snapshot.prune("web1", older_than=48, keep=2, dry_run=dry_run)
+    client.prune.assert_called_once_with({"guest_id": "web1", "older_than_hours": 48, "keep": 2, "dry": dry_run})
