@@ -7,7 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 import typer
+from typer.testing import CliRunner
 
+from nanny_ops.cli.operator import main
 from nanny_ops.cli.operator.fleet import snapshot
 from nanny_ops.cli.operator.fleet.snapshot import _print_pruning, summary
 from nanny_ops.errors import Conflict, NotFound, SettingsError
@@ -112,5 +114,16 @@ def test_a_removal_is_requested_with_its_place_and_its_limits(monkeypatch: pytes
     monkeypatch.setattr(snapshot, "connect", lambda: nullcontext(client))
     monkeypatch.setattr(snapshot, "_where", lambda _client, guest, *_: {"guest_id": guest, "agent_id": ""})
     monkeypatch.setattr(snapshot, "_print_pruning", Mock())
-    snapshot.prune("web1", older_than=48, keep=2, dry_run=dry_run)
+    line = "snapshot prune --guest web1 --older-than 48h --keep 2" + " --dry-run" * dry_run
+    assert CliRunner().invoke(main.app, line).exit_code == 0
     client.prune.assert_called_once_with({"guest_id": "web1", "older_than_hours": 48, "keep": 2, "dry": dry_run})
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("option", ["--guest", "--agent", "--cluster"])
+def test_an_empty_place_does_not_widen_a_removal(monkeypatch: pytest.MonkeyPatch, option: str) -> None:
+    client = Mock()
+    monkeypatch.setattr(snapshot, "connect", lambda: nullcontext(client))
+    result = CliRunner().invoke(main.app, ["snapshot", "prune", option, "", "--keep", "0"])
+    client.prune.assert_not_called()
+    assert isinstance(result.exception, SettingsError)
