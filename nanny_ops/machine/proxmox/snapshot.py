@@ -158,7 +158,8 @@ def begin_rollback(api: Api, guest: Guest, name: str, root: RootApi = ROOT) -> U
 def check_newest(api: Api, guest: Guest, name: str) -> None:
     """Raise SnapshotInTheWay if there are newer snapshots and a storage only allows a rollback to the newest.
 
-    That includes the snapshots of ZFS that Proxmox VE does not list. If they cannot be read, the task itself fails.
+    That includes the snapshots of ZFS that Proxmox VE does not list. If those cannot be read, the task itself fails.
+    Raises ProxmoxError.
     """
     listed = list_snapshots(api, guest)
     created = next((snapshot.made for snapshot in listed if snapshot.name == name), None)
@@ -231,12 +232,12 @@ def _destroy_commands(dataset: str, names: Sequence[str]) -> list[str]:
 
 
 def _newest_only(api: Api, guest: Guest, name: str) -> list[str]:
-    """Return the storages of a snapshot that only allow a rollback to the newest one, if they can be read."""
-    try:
-        used = storages_of(guest, api.get(f"{guest.path}/snapshot/{name}/config") or {})
-        status = {item: api.get(f"nodes/{guest.node}/storage/{item}/status") or {} for item in used}
-    except ProxmoxError:
-        return []
+    """Return the storages of a snapshot that only allow a rollback to the newest one.
+
+    Raises ProxmoxError if they cannot be read, since some plug-ins destroy the newer snapshots instead of refusing.
+    """
+    used = storages_of(guest, api.get(f"{guest.path}/snapshot/{name}/config") or {})
+    status = {item: api.get(f"nodes/{guest.node}/storage/{item}/status") or {} for item in used}
     options = storage_options(api)
     return [
         item

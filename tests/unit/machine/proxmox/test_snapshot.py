@@ -241,3 +241,18 @@ def test_a_newer_snapshot_forbids_the_rollback_if_the_second_storage_could_lose_
     )
     with pytest.raises(errors.SnapshotInTheWay) if is_in_the_way else nullcontext():
         snapshot.check_newest(made, SNAP, "nanny-pre")
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("unread", [f"{SNAP.path}/snapshot/nanny-pre/config", "nodes/pve1/storage/a/status"])
+def test_a_storage_that_cannot_be_read_forbids_the_rollback_past_a_newer_snapshot(unread: str) -> None:
+    made = api().say(f"{SNAP.path}/snapshot", [{"name": "nanny-pre", "snaptime": 5}, {"name": "mine", "snaptime": 6}])
+    answers = {
+        f"{SNAP.path}/snapshot/nanny-pre/config": {"rootfs": "a:vm-106-disk-0"},
+        "nodes/pve1/storage/a/status": {"type": "lvmthin"},
+        unread: errors.ProxmoxUnreachable("The API does not answer."),
+    }
+    for path, answer in answers.items():
+        made.say(path, answer)
+    with pytest.raises(errors.ProxmoxUnreachable):
+        snapshot.check_newest(made, SNAP, "nanny-pre")
