@@ -78,7 +78,8 @@ def _back_up(keeper: Keeper, plan: Plan, before: Change) -> str:
         # The newest one has the guest as it was before the faulty patch, whichever job repairs that.
         last_good = backup.newest(of_patches, 0) or {}
         older = {entry["volid"] for entry in of_patches} - {last_good.get("volid")}
-        needed = [record.name for record in Records(keeper.jobs_dir, BACKUPS).of(pve.vmid) if record.pinned]
+        records = Records(keeper.jobs_dir, BACKUPS)
+        needed = [*(record.name for record in records.of(pve.vmid) if record.pinned), *records.unreadable(pve.vmid)]
         for volume in backup.in_the_way(
             pve.api, plan.guest, plan.backup_storage, lambda one: one["volid"] in older, needed
         ):

@@ -502,7 +502,7 @@ BACKUP_KINDS: dict[str, dict[str, Any]] = {
     "vm": {"subtype": "qemu"},
 }
 #: The guest that has a record of such a backup, and whether that calls it needed.
-BACKUP_RECORDS = {"needed": (101, True), "spare": (101, False), "elsewhere": (102, True)}
+BACKUP_RECORDS = {"needed": (101, True), "spare": (101, False), "unreadable": (101, False), "elsewhere": (102, True)}
 
 
 def add_backups(play: Play, kinds: str) -> None:
@@ -513,6 +513,8 @@ def add_backups(play: Play, kinds: str) -> None:
             vmid, pinned = BACKUP_RECORDS[kind]
             record = Record(vmid=vmid, name=backup_name(f"store:{number}"), job_id="op-0", made=0, pinned=pinned)
             Records(play.job_dir.parent, BACKUPS).add(record)
+            if kind == "unreadable":
+                (play.job_dir.parent.parent / BACKUPS / f"{vmid}.{record.name}.json").write_text("{")
 
 
 @pytest.mark.parametrize(
@@ -530,6 +532,7 @@ def add_backups(play: Play, kinds: str) -> None:
         ("patch needed needed patch patch", [3]),
         ("patch needed needed needed patch", []),
         ("patch spare patch patch patch", [1]),
+        ("patch unreadable patch patch patch", [2]),
         ("patch elsewhere patch patch patch", [1]),
     ],
 )
