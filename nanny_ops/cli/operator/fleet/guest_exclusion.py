@@ -10,6 +10,7 @@ import typer
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.terminal.table import AsJson, print_lines, show
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, SettingsError
@@ -58,8 +59,6 @@ def include(names: Guests, as_json: AsJson = False) -> None:
 
 def _ids(client: Client, names: Sequence[str]) -> list[str]:
     """Find all guests before one is changed. Raises NotFound, Conflict."""
-    from nanny_ops.cli.operator.patching.patch_choice import split_values  # 'guest list' loads no records of patches
-
     known = client.inventory("guests", ALL)
     return list(dict.fromkeys(pick(known, name, GUEST_NAMES, "guest")["id"] for name in split_values(names) or names))
 

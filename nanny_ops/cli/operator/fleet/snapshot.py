@@ -9,7 +9,7 @@ import typer
 
 from nanny_ops.cli.operator.patching.order import watch_to_end
 from nanny_ops.cli.operator.support.choice import choice
-from nanny_ops.cli.operator.support.command_group import Noun, typed_options
+from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.emergency import Emergency
@@ -142,7 +142,6 @@ def roll_back(
 
 @app.command("prune")
 def prune(
-    ctx: typer.Context,
     guest: Guest = "",
     agent: InAgent = "",
     cluster: InCluster = "",
@@ -161,9 +160,6 @@ def prune(
     """
     if dry_run and watch:
         raise SettingsError("--dry-run starts no task, so it cannot be combined with --watch.")
-    for option, value in typed_options(ctx).items():
-        if value == "":  # as from an unset variable; it would widen the removal to all guests
-            raise SettingsError(f"--{option} is empty; give a value, or leave the option out.")
     with connect() as client:
         body: dict[str, Any] = {"older_than_hours": older_than, "keep": keep, "dry": dry_run}
         where = _where(client, guest, agent, cluster)

@@ -10,13 +10,14 @@ import typer
 
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.maintenance.maintenance_option import PANEL
-from nanny_ops.cli.operator.patching import patch_choice, run_options
+from nanny_ops.cli.operator.patching import run_options
 from nanny_ops.cli.operator.support import shared_options
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import WORDS, Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.emergency import Emergency
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal.table import AsJson, Limit, show, show_one
 from nanny_ops.protocol.maintenance import MaintenanceAction
@@ -174,12 +175,12 @@ def _request(nodes: list[str], typed: RawOptions, *, apply: bool) -> dict[str, A
     as_typed = ["reboot", "restart_containers", "with_local_disks", "allow_downtime", "ignore_services", "parallel"]
     as_typed += ["allow_quorum_loss", "remove_snapshots", "kernel_trial", "until"]
     return {
-        "nodes": patch_choice.split_values(nodes),
+        "nodes": split_values(nodes),
         "policy": run_options.to_policy(vars(typed))
         | {"mode": "apply" if apply else "dry-run", "emergency": typed.emergency},
         "migration_timeout_seconds": parse_duration(typed.migration_timeout),
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),
         "wait_seconds": parse_duration(typed.max_wait),
-        **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
+        **({"service_tags": split_values(typed.service_tag)} if typed.service_tag else {}),
         **{name: getattr(typed, name) for name in as_typed},
     }

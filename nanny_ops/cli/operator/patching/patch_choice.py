@@ -5,17 +5,11 @@ import sys
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.errors import SettingsError
 
-#: Separators; none of them occurs in a name of a package, guest, tag, pool or node.
-_SEPARATORS = re.compile(r"""[\s,;"'\ufeff]+""")
 RANGE = re.compile(r"\d+-\d+")
 FAILURES = ("must-succeed", "ignore", "always")
-
-
-def split_values(given: Iterable[str] | None) -> list[str]:
-    """Return the values of a repeatable option; each may be a list, as copied from a spreadsheet or a file."""
-    return [word for text in given or () for word in _SEPARATORS.split(text) if word]
 
 
 def numbers(given: Iterable[str] | None) -> dict[str, Any]:

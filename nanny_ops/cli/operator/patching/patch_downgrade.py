@@ -7,11 +7,12 @@ from typing import Annotated, Any, NoReturn
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_choice, patch_wait, search_session, search_tester
+from nanny_ops.cli.operator.patching import patch_wait, search_session, search_tester
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.hints.typed_line import TypedLine
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.operator.support.target import HOST_HELP, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines, printable, show, show_one
@@ -86,7 +87,7 @@ def downgrade(
     if as_json and not (is_list or dry_run or yes):
         raise SettingsError("--json cannot ask for confirmation; add --yes.")
     terms = {
-        "packages": patch_choice.split_values(packages),
+        "packages": split_values(packages),
         "search": search,
         "probes": [probe_text.parse(text) for text in probe or ()],
         "allow_vendor": allow_vendor,
@@ -119,7 +120,7 @@ def is_patch_of_namesake(line: TypedLine) -> bool:
         return False
     try:
         with connect() as client:
-            for name in patch_choice.split_values(line.arguments):
+            for name in split_values(line.arguments):
                 find_target(client, name, host="--host" in line.options)
     except (NotFound, SettingsError):  # without a login, a mistake of usage is still told first
         return False

@@ -33,6 +33,7 @@ from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.emergency import Emergency
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.operator.support.report_view import show_report
 from nanny_ops.cli.operator.support.target import HOST_HELP, NO_WAIT_HELP, Target, Yes, find_target
 from nanny_ops.cli.terminal import exit_code as exit_codes
@@ -120,7 +121,7 @@ def now(
     After a confirmation, each guest gets a snapshot or backup and its updates. A guest is repaired if it fails, and
     rebooted if an update requires that.
     """
-    names, manner = patch_choice.split_values(names) or names or [], _Manner(yes, quiet, no_wait, as_json, fail_on)
+    names, manner = split_values(names) or names or [], _Manner(yes, quiet, no_wait, as_json, fail_on)
     own = {"window": window, "until": until, "plan_hash": plan_hash, "accept_loss": accept_loss}
     request = run_options.to_terms(given) | {field: value for field, value in own.items() if value}
     if no_reboot and request.setdefault("reboot", "never") != "never":
@@ -332,7 +333,7 @@ def _await_report(client: Client, manner: _Manner, run: TeamRun, rollout: Rollou
 
 def _plan_as_agreed(client: Client, request: dict[str, Any]) -> RolloutPlan:
     """Return the plan. Of the hashes that ``--plan`` gives for several teams, the request keeps the one that fits."""
-    if len(hashes := patch_choice.split_values([request.get("plan_hash", "")])) > 1:
+    if len(hashes := split_values([request.get("plan_hash", "")])) > 1:
         own = client.plan_rollout(request | {"plan_hash": ""}).hash
         request["plan_hash"] = next((given for given in hashes if own.startswith(given.lower())), hashes[0])
     return client.plan_rollout(request)

@@ -14,6 +14,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.emergency import Emergency
 from nanny_ops.cli.operator.support.name_lookup import ALL
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
@@ -145,7 +146,7 @@ def run(
         raise SettingsError("With --json nothing is asked; give --yes.")
     hooks = [patch_choice.hook("pre", text) for text in pre_hook or ()]
     terms: dict[str, Any] = {
-        "overrides": patch_choice.split_values(override),
+        "overrides": split_values(override),
         "probes": [probe_text.parse(text) for text in probe or ()],
         "hooks": [*hooks, *(patch_choice.hook("post", text) for text in post_hook or ())],
         "rehearse": rehearse,

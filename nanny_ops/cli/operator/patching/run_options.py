@@ -16,6 +16,7 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration, parse_duration
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.operator.support.short_id import prefix_callback
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import probe_text
@@ -276,9 +277,6 @@ def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
     for option in NAMES:
         if (value := given.get(option)) is None:
             continue
-        # An empty value, as from an unset variable, would widen the selection.
-        if option in _SELECT and not patch_choice.split_values([value] if isinstance(value, str) else value):
-            raise SettingsError(f"--{option} is empty; give a value, or leave the option out.")
         holder = terms[part] if (part := _part(option)) else terms
         if option in _GUEST_OPTIONS:
             numbers, names = patch_choice.numbers_and_names(value)
@@ -318,7 +316,7 @@ def _read(option: str, value: Any) -> Any:
         return _probes(value)
     if option in {"reboot_timeout", "max_wait"}:
         return parse_duration(value)
-    return patch_choice.split_values(value) if isinstance(value, list | tuple) else value
+    return split_values(value) if isinstance(value, list | tuple) else value
 
 
 def _probes(texts: list[str]) -> list[dict[str, Any]]:

@@ -23,6 +23,7 @@ from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun, typed
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.operator.windows.window_view import show_list
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import AsJson, Limit, show_one, warn
@@ -131,7 +132,7 @@ def add(
     if not maintenance:
         patch_choice.explain(request.get("select", {}), request.get("policy", {}), installs=apply is not False)
     with connect() as client:
-        guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
+        guest_as_package.check(client, split_values(given["exclude"]), is_selection=True)
         added = client.add_schedule(request, dry=only_preview)
     if only_preview:
         schedule_view.show_preview(added, NOT_STORED, as_json=as_json)
@@ -199,7 +200,7 @@ def change(
     typed, (reset, ended) = typed_options(context), _to_unset(context, unset)
     with connect() as client:
         stored = client.schedule(schedule)
-        guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
+        guest_as_package.check(client, split_values(given["exclude"]), is_selection=True)
         request = schedule_option.to_change(asdict(stored), typed, reset, ended)
         request |= _when(window or "", time_of_day.moved(stored.time or "", time) if time else "", length, time_zone)
         request |= _without_none(name=rename, description=description, offline=offline)
@@ -337,7 +338,7 @@ def _to_unset(context: typer.Context, unset: list[str] | None) -> tuple[list[str
     options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
     names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
     reset, ended = list[str](), list[tuple[str, str]]()
-    for text in patch_choice.split_values(unset):
+    for text in split_values(unset):
         word, has_value, value = text.lstrip("-").partition("=")
         if word not in names:
             advice = " To end several exclusions, repeat --unset OPTION=VALUE." if ended else ""

@@ -15,7 +15,7 @@ from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
 from nanny_ops.cli.terminal.losses import IS_DRY_RUN, IS_QUIET
 from nanny_ops.cli.terminal.table import VIEW, View, warn
-from nanny_ops.errors import NotFound
+from nanny_ops.errors import NotFound, SettingsError
 
 #: Lines of a default terminal; groups of options that do not fit are listed by name only.
 SCREEN = 24
@@ -24,6 +24,10 @@ WIDE, HELP_ALL, DRY_RUN = "--wide", "--help-all", "--dry-run"
 DISPLAY_OPTIONS = frozenset({"as_json", "limit", "watch", "every", "local", "wide"})
 #: Flags that widen a list, by their names on the command line.
 WIDENING_OPTIONS = frozenset({"--all", "--gone"})
+#: Options that narrow down what a command applies to; without them it applies to more.
+NARROWING_OPTIONS = frozenset(
+    {"--agent", "--cluster", "--guest", "--host", "--kind", "--node", "--os", "--pool", "--tag", "--updates"}
+)
 #: What a list contains, if that is not the plural of its noun.
 PLURALS = {
     "nanny-ops undo": "saved copies",
@@ -249,7 +253,8 @@ class NounCommand(TyperCommand):
         formatter.buffer = page.buffer
 
     def invoke(self, ctx: Any) -> Any:
-        """Run the command, and make its options available to its tables."""
+        """Run the command, and make its options available to its tables. Raises SettingsError."""
+        _refuse_empty_selection(ctx)
         names = cache(_names)
         view = View(bool(ctx.meta.get(WIDE)), named=lambda text: names()(text), empty=lambda: empty_message(ctx))
         token = VIEW.set(view)
@@ -284,6 +289,16 @@ class WithDryRun(NounCommand):
             return super().invoke(ctx)
         finally:
             IS_DRY_RUN.reset(token)
+
+
+def _refuse_empty_selection(ctx: Any) -> None:
+    """Raise SettingsError for an empty value, as from an unset variable; it must not count as a missing option."""
+    typed = typed_options(ctx)
+    for param in ctx.command.params:
+        if param.name in typed and param.opts[0] in NARROWING_OPTIONS:
+            values = typed[param.name] if param.multiple else [typed[param.name]]
+            if not repetition.split_values(map(str, values)):
+                raise SettingsError(f"{param.opts[0]} is empty; give a value, or leave the option out.")
 
 
 def empty_message(ctx: Any) -> str:

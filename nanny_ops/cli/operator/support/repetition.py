@@ -1,11 +1,20 @@
-"""Options and fields that are given twice are refused, where the parser would keep only the last."""
+"""Repeated options and fields: they add up, or are refused where the parser would keep only the last."""
 
 import copy
+import re
 from collections.abc import Iterable
 from typing import Any
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.text.arguments import repeated
+
+#: Separators; none of them occurs in a name of a package, guest, tag, pool or node.
+_SEPARATORS = re.compile(r"""[\s,;"'\ufeff]+""")
+
+
+def split_values(given: Iterable[str] | None) -> list[str]:
+    """Return the values of a repeatable option; each may be a list, as copied from a spreadsheet or a file."""
+    return [word for text in given or () for word in _SEPARATORS.split(text) if word]
 
 
 def check_options(command: Any, ctx: Any, args: list[str]) -> None:

@@ -8,12 +8,12 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.cli.operator.windows import window_view
 from nanny_ops.cli.terminal import text_input
 from nanny_ops.cli.terminal.table import AsJson, Limit, print_lines
@@ -175,7 +175,7 @@ def _define(base: WindowRequest, options: Options) -> dict[str, Any]:
         request["calendar"]["summary"] = options.summary
     added: dict[str, list[Any]] = {
         "dates": [_parse_dates(text) for text in options.blackout or ()],
-        "holidays": patch_choice.split_values(options.holidays),
+        "holidays": split_values(options.holidays),
         "calendars": [_read_calendar(source) for source in options.blackout_calendar or ()],
     }
     for name, items in request["blackouts"].items():
@@ -184,10 +184,8 @@ def _define(base: WindowRequest, options: Options) -> dict[str, Any]:
 
 
 def _with_guests(client: Client, request: dict[str, Any], options: Options) -> dict[str, Any]:
-    """Return a definition with the given guests and tags added. Raises NotFound, Conflict, SettingsError."""
-    names, tags = patch_choice.split_values(options.guest), patch_choice.split_values(options.tag)
-    if (options.guest and not names) or (options.tag and not tags):  # as from an unset variable
-        raise SettingsError("--guest and --tag need a value; name a guest or a tag.")
+    """Return a definition with the given guests and tags added. Raises NotFound, Conflict."""
+    names, tags = split_values(options.guest), split_values(options.tag)
     known = client.inventory("guests", ALL) if names else []
     guest_ids = [pick(known, name, GUEST_NAMES, "guest")["id"] for name in names]
     added = {"guest_ids": guest_ids, "tags": tags}

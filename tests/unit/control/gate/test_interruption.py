@@ -227,7 +227,7 @@ def test_a_guest_shows_its_times_and_an_unmet_window_is_a_finding(sim: Simulated
 
 @pytest.mark.parametrize(
     ("options", "message"),
-    [("--guest shoop", "shoop"), ("--guest ''", "need a value")],
+    [("--guest shoop", "shoop"), ("--guest ''", "--guest is empty")],
 )
 def test_a_window_that_would_protect_nothing_is_refused(sim: SimulatedFleet, options: str, message: str) -> None:
     assert message in refusal(f"window add own --cron 04:00 --duration 1h {options}")

@@ -117,13 +117,3 @@ def test_a_removal_is_requested_with_its_place_and_its_limits(monkeypatch: pytes
     line = "snapshot prune --guest web1 --older-than 48h --keep 2" + " --dry-run" * dry_run
     assert CliRunner().invoke(main.app, line).exit_code == 0
     client.prune.assert_called_once_with({"guest_id": "web1", "older_than_hours": 48, "keep": 2, "dry": dry_run})
-
-
-@pytest.mark.safeguard
-@pytest.mark.parametrize("option", ["--guest", "--agent", "--cluster"])
-def test_an_empty_place_does_not_widen_a_removal(monkeypatch: pytest.MonkeyPatch, option: str) -> None:
-    client = Mock()
-    monkeypatch.setattr(snapshot, "connect", lambda: nullcontext(client))
-    result = CliRunner().invoke(main.app, ["snapshot", "prune", option, "", "--keep", "0"])
-    client.prune.assert_not_called()
-    assert isinstance(result.exception, SettingsError)

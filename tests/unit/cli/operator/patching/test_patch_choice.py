@@ -3,6 +3,7 @@
 import pytest
 
 from nanny_ops.cli.operator.patching import patch_choice
+from nanny_ops.cli.operator.support.repetition import split_values
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import probe_text
 
@@ -11,7 +12,7 @@ from nanny_ops.protocol.logic import probe_text
     "text", ["nginx,curl", "nginx; curl", "nginx\r\ncurl\r\n", '"nginx"\t"curl"', "\ufeffnginx\ncurl\n"]
 )
 def test_a_list_is_read_however_it_was_saved(text: str) -> None:
-    assert patch_choice.split_values([text, "vim"]) == ["nginx", "curl", "vim"]
+    assert split_values([text, "vim"]) == ["nginx", "curl", "vim"]
 
 
 def test_numbers_separates_vmids_from_ranges() -> None:

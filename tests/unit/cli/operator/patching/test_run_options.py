@@ -127,14 +127,6 @@ def test_an_empty_criterion_does_not_widen_a_schedule(run: Run, command: str, op
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize("empty", ["", [], [""], [" ", ","]])
-@pytest.mark.parametrize("option", ["guest", "tag", "pool", "node", "cluster", "os", "kind", "updates"])
-def test_an_empty_criterion_is_refused_also_beside_another(option: str, empty: Any) -> None:
-    with pytest.raises(SettingsError, match=f"--{option} "):
-        run_options.to_terms({"tag": ["web"], "os": ["debian"]} | {option: empty})
-
-
-@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("given", "part", "fields"),
     [

@@ -17,12 +17,6 @@ def test_every_guest_and_tag_is_added_to_the_stored_ones() -> None:
     assert request == {"guest_ids": ["g-0", "g-1", "g-2"], "tags": ["old", "a", "b"]}
 
 
-@pytest.mark.parametrize(("guest", "tag"), [("", "web"), ("web", ",")])
-def test_an_empty_guest_or_tag_is_refused(guest: str, tag: str) -> None:
-    with pytest.raises(SettingsError):
-        window._with_guests(Mock(), STORED, window.Options(guest=[guest], tag=[tag]))
-
-
 def test_a_blackout_without_its_last_day_is_refused() -> None:
     assert window._parse_dates("2027-01-01..2027-01-07=audit")["end"] == "2027-01-07"
     with pytest.raises(SettingsError):
