@@ -11,7 +11,9 @@ from datetime import UTC, datetime, tzinfo
 
 _DATE, _SECONDS = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d:\d\d"
 _PERIOD = rf"from (?P<day>{_DATE}) (?P<start>{_SECONDS}) to (?:(?P<last_day>{_DATE}) )?(?P<end>{_SECONDS})"
-_OWN_TIMES = re.compile(rf"\b(?:{_PERIOD}|(?P<moment>{_DATE} \d\d:\d\d)) UTC\b(?![+-]\d)")
+#: The day before a moment may be another one in the reader's time zone, so it is replaced too.
+_WEEKDAY = r"(?P<weekday>(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?"
+_OWN_TIMES = re.compile(rf"\b(?:{_PERIOD}|{_WEEKDAY}(?P<moment>{_DATE} \d\d:\d\d)) UTC\b(?![+-]\d)")
 
 
 def moment(at: datetime, zone: tzinfo | None = UTC) -> str:
@@ -40,7 +42,9 @@ def with_local_times(text: str, zone: tzinfo | None, write: Callable[[datetime, 
     def convert(match: re.Match[str]) -> str:
         try:
             if match["moment"]:
-                return write(_utc(match["moment"]), zone)
+                at = _utc(match["moment"])
+                weekday = f"{at.astimezone(zone):%a} " if match["weekday"] else ""
+                return weekday + write(at, zone).removeprefix(weekday)
             last_day = match["last_day"] or match["day"]
             return period(_utc(f"{match['day']} {match['start']}"), _utc(f"{last_day} {match['end']}"), zone)
         except (ValueError, OverflowError):
