@@ -64,7 +64,8 @@ def _parts(entry: Entry) -> list[ReportItem]:
         action = None if held and held.advice else f"fix the cause, or exclude {target.name} from the schedule"
         record = result_record.of("" if parts else result_words(target.result), note=overdue.BEHIND, action=action)
         parts.append(replace(item_of(target), tone="warn").with_record(record))
-    return parts
+    # A report that a pause has sent early may have nothing more on a target whose repair has not ended.
+    return parts or [item_of(target, result_record.of(result_words(target.result)))]
 
 
 def _pending(entry: Entry) -> ResultRecord | None:
