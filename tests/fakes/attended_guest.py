@@ -4,20 +4,12 @@ The cluster, the agent and the virtual time are those of ``tests/fakes/night``.
 """
 
 import asyncio
-import html
 import io
-import re
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any
-from unittest import mock
 
-import httpx
-
-from nanny_ops.control import app as control_app
-from nanny_ops.control import routes  # noqa: F401  loaded late, but its stand-ins are needed
-from nanny_ops.control.accounts import users
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.refresh import Delivery
 from nanny_ops.control.assistant import registry
@@ -27,12 +19,12 @@ from nanny_ops.control.fleet.store.patch_status_store import PatchStatus
 from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.protocol.assistant import ToolResult
 from tests.fakes import advisory_feeds
+from tests.fakes.night.console import Console
 from tests.fakes.night.guest import INIT, LIBRARY, NEW
 from tests.fakes.night.plane import ADMIN, TEAM
 from tests.fakes.night.play import Night, staged
 from tests.fakes.night.saved import published
 from tests.fakes.night.scenario import Scenario
-from tests.support.operator_client import EMAIL, PASSWORD
 
 NAME, CVE = "wiki", "CVE-2099-0001"
 #: Nothing fails. The new init system needs a reboot.
@@ -58,69 +50,31 @@ def attend(plot: Callable[["AttendedGuest"], Awaitable[None]], scenario: Scenari
         finally:
             await night.stage.clear()
 
-    with mock.patch("anyio.to_thread.run_sync", _without_thread):
-        staged(scenario, story)
+    staged(scenario, story)
 
 
-async def _without_thread(function: Callable[..., Any], *arguments: object, **_options: object) -> Any:
-    """Call what FastAPI would call in a thread, for which the virtual time would not wait."""
-    return function(*arguments)
-
-
-class AttendedGuest:
+class AttendedGuest(Console):
     """``guest`` is the truth; all else is asked of the product."""
 
     def __init__(self, night: Night) -> None:
+        super().__init__(night.plane)
         self.night = night
         self.guest = night.cluster.named(NAME)
         self.guest.origin = "Debian"
         self.id = night.admin.commands.id_of(self.guest.entry.vmid)
         self._database, self._now = night.plane.database, night.stage.plane_time
-        on_commit = self._database.on_commit
-        with mock.patch.object(control_app, "open_database", return_value=self._database):
-            app = control_app.create_app(night.plane.settings.model_copy(update={"rate_limits": "off"}))
-        self._database.on_commit = on_commit
-        self._control = app.state.control
-        self._control.phase, self._control.clock = "ready", self._now
-        self.http = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://localhost")
-        self._token = ""
 
     async def set_up(self) -> None:
         """Remove the schedule, so that only the admin acts, and import a CVE that the new library fixes."""
-        hashed = users.hash_password(PASSWORD)
-        self._database.write_now(lambda tx: users.add(tx, EMAIL, "admin", hashed, self._now()))
         await self.sign_in()
         await self.call("DELETE", "schedules/nightly")
         feed = advisory_feeds.debian({LIBRARY: {CVE: {"trixie": advisory_feeds.fixed(published(LIBRARY, NEW))}}})
         delivery = Delivery(source="test", fetched_at=self._now())
-        await self._control.refresher.take(feed_catalogue.named("debian"), io.BytesIO(feed), delivery)
+        await self.control.refresher.take(feed_catalogue.named("debian"), io.BytesIO(feed), delivery)
         await self.settle()
 
-    async def sign_in(self) -> None:
-        self.http.cookies.clear()
-        credentials = {"email": EMAIL, "password": PASSWORD}
-        self._token = (await self.http.post("/api/auth/login", json=credentials)).json()["access_token"]
-        assert (await self.http.post("/console/sign-in", data=credentials)).status_code == httpx.codes.SEE_OTHER
-
-    async def send(self, method: str, path: str, body: object = None) -> httpx.Response:
-        headers = {"Authorization": f"Bearer {self._token}"}
-        return await self.http.request(method, f"/api/{path}", json=body, headers=headers)
-
-    async def call(self, method: str, path: str, body: object = None) -> Any:
-        answer = await self.send(method, path, body)
-        assert answer.is_success, f"{method} {path}: {answer.text}"
-        return answer.json() if answer.content.startswith(b"{") else answer.text
-
-    async def items(self, path: str) -> list[dict[str, Any]]:
-        return (await self.call("GET", path))["items"]
-
-    async def page(self, path: str) -> str:
-        """Return the text of the main part of a console page."""
-        main = (await self.http.get(f"/console{path}")).raise_for_status().text.partition("<main")[2].partition(">")[2]
-        return " ".join(html.unescape(re.sub("<[^>]+>", " ", main)).split())
-
     def tool(self, name: str, **arguments: Any) -> ToolResult:
-        settings = self._control.settings
+        settings = self.control.settings
         return self._database.read_now(lambda tx: registry.call(tx, ADMIN, settings, self._now(), name, arguments))
 
     @property
@@ -134,7 +88,7 @@ class AttendedGuest:
         while self.night.plane.has_work():
             await asyncio.sleep(20)
         if matches:
-            await self._control.matcher.run()
+            await self.control.matcher.run()
         await self.sign_in()
 
     async def settle(self) -> bool:

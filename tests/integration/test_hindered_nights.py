@@ -24,6 +24,11 @@ def test_the_hindered_night_of_a_seed_keeps_all_promises(seed: int) -> None:
     assert played(draw_hindered(seed)).broken == []
 
 
+def test_a_clock_that_is_set_back_after_the_canary_still_costs_an_update_and_nothing_else() -> None:
+    known = [Verdict.UNFINISHED, Verdict.NOT_UPDATED]
+    assert played(draw_hindered(2701100001), known=known).broken == []
+
+
 def test_a_dead_repository_is_reported_once_also_if_a_check_precedes_the_patch() -> None:
     assert played(draw_hindered(6), next_night=True).broken == []
 

@@ -1,4 +1,4 @@
-"""The simulated nights' script reports a hindrance as the real script does with the real apt."""
+"""The simulated nights' script reports a hindrance or a new package as the real script does with the real apt."""
 
 from random import Random
 
@@ -10,7 +10,7 @@ from nanny_ops.machine.targets.script_run import packages_or_none
 from tests.fakes import virtual_time
 from tests.fakes.night.apt import Apt
 from tests.fakes.night.cluster import NightCluster
-from tests.fakes.night.guest import Run
+from tests.fakes.night.guest import INTERPRETER, SPLIT_OFF, Run, Trait
 from tests.fakes.night.hindrance import CLIENT, NEW_CODEC, OLD_CODEC, RUNTIME, SERVER, TOOL, Hindrance
 from tests.fakes.night.scenario import Scenario
 from tests.fakes.night.stage import Stage
@@ -74,7 +74,7 @@ def test_the_simulated_script_reports_like_the_real_one(root: Root, hindrance: H
         guest, results = NightCluster(Stage(Random(0)), scenario).named("wiki"), []
         for options in PATCHES[hindrance]:
             run = Run()
-            await Apt(guest, run, root.read("/root/apt.sh").encode(), options).main()
+            await Apt(guest, run, b"", options).main()
             results.append(essence(run.code, run.stdout))
         return results
 
@@ -82,3 +82,48 @@ def test_the_simulated_script_reports_like_the_real_one(root: Root, hindrance: H
     for options, simulated in zip(PATCHES[hindrance], virtual_time.play(simulate), strict=True):
         real = root.start(*options)
         assert simulated == essence(real.exit_code, real.stdout), options
+
+
+class SplitOff(Deb):
+    """A package that takes over files of the package whose name it begins with."""
+
+    def control(self) -> str:
+        whole = self.name.removesuffix(SPLIT_OFF)
+        older = f"{whole} (<< {self.version})"
+        return f"Source: {whole}\nBreaks: {older}\nReplaces: {older}\n{super().control()}"
+
+
+def way_back(stdout: bytes) -> list[str]:
+    """Return the options that downgrade all that a patch has saved."""
+    saved = note.read(stdout).saved.values()
+    return [
+        f"--downgrade={one.package.name}={one.package.version}={one.package.old_version}={one.sha256}" for one in saved
+    ]
+
+
+@pytest.mark.parametrize("root", ["bookworm"], indirect=True)
+@pytest.mark.parametrize("trait", [Trait.SPLITS_PACKAGE, Trait.ADDS_PACKAGE])
+def test_the_simulated_script_saves_and_downgrades_an_update_with_a_new_package_like_the_real_one(
+    root: Root, trait: Trait
+) -> None:
+    def summary(code: int | None, stdout: bytes) -> tuple[object, ...]:
+        return code, essence(code, stdout)["changes"], sorted(note.read(stdout).saved)
+
+    async def simulate() -> list[tuple[object, ...]]:
+        guest = NightCluster(Stage(Random(0)), Scenario(0, ("wiki",), (), traits={"wiki": (trait,)})).named("wiki")
+        patch, downgrade = Run(), Run()
+        await Apt(guest, patch, b"", options).main()
+        await Apt(guest, downgrade, b"", way_back(patch.stdout)).main()
+        return [summary(run.code, run.stdout) for run in (patch, downgrade)]
+
+    name, options = "wiki-server", [*CAREFUL, "--save-packages"]
+    new = [Deb(name, "2", depends=INTERPRETER), Deb(INTERPRETER, "2")]
+    if trait is Trait.SPLITS_PACKAGE:
+        part = SplitOff(name + SPLIT_OFF, "2")
+        new = [Deb(name, "2", depends=f"{part.name} (= 2)"), part]
+    (root.path / "etc/apt/sources.list.d/nanny-demo.list").unlink()
+    install(root, Deb(name, "1"))
+    publish(root, "vendor", new)
+    patch = root.start(*options)
+    downgrade = root.start(*way_back(patch.stdout))
+    assert virtual_time.play(simulate) == [summary(run.exit_code, run.stdout) for run in (patch, downgrade)]

@@ -1,9 +1,11 @@
-"""Whole nights on a simulated cluster keep the first two promises; ``./run bench nights`` plays many more.
+"""Whole nights on a simulated cluster keep the promises; ``./run bench nights`` plays many more.
 
 A test that fails prints the story of its night.
 """
 
 import re
+from collections.abc import Collection
+from dataclasses import replace
 
 import pytest
 
@@ -20,6 +22,10 @@ from tests.support import careful
 PLAIN, UNDER_HA, WITH_VM = ("wiki", "dns"), ("shop", "dns"), ("erp", "dns")
 #: A guest that was rolled back because it did not boot gets its other updates in the next run.
 AFTER_ROLLBACK = {Verdict.WRITES_KEPT, Verdict.LIMITED}
+#: A VM that does not boot is waited for longer than ten minutes, and no mail says so.
+SILENT_WAIT = [Verdict.NO_ALERT]
+#: The guest is rolled back, although a downgrade would undo all that its update has done.
+NEEDLESS = [Verdict.DOWNGRADE_WOULD_DO]
 NO_DNS = Fault(Trouble.DNS, "wiki", -10, seconds=100)
 #: Each kind of fault that passes, in nights that have several of them.
 PASSING = {
@@ -47,11 +53,13 @@ PASSING = {
 }
 
 
-def played(scenario: Scenario, *, next_night: bool = False) -> Played:
+def played(scenario: Scenario, *, next_night: bool = False, known: Collection[Verdict] = ()) -> Played:
+    """Play a night, and take out the ``known`` faults of the product. Each must occur, so a fix has to delete it."""
     night = play(scenario, next_night=next_night)
     print(night)  # noqa: T201  pytest shows it if the test fails
     assert night.crashes == []
-    return night
+    assert {finding.verdict for finding in night.findings} >= set(known)
+    return replace(night, findings=[finding for finding in night.findings if finding.verdict not in known])
 
 
 def verdicts(night: Played) -> set[tuple[str, Verdict]]:
@@ -70,8 +78,9 @@ def change_row(monkeypatch: pytest.MonkeyPatch, end: StepEnd, follows: Next) -> 
 @pytest.mark.parametrize(
     "seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 8, 10, 17, 30, 52, 72, 119))]
 )
-def test_the_night_of_a_seed_keeps_both_promises(seed: int) -> None:
-    assert played(draw(seed), next_night=True).broken == []
+def test_the_night_of_a_seed_keeps_all_promises(seed: int) -> None:
+    known = {2: SILENT_WAIT, 17: NEEDLESS}.get(seed, [])
+    assert played(draw(seed), next_night=True, known=known).broken == []
 
 
 @pytest.mark.parametrize("name", PASSING)
@@ -126,7 +135,7 @@ def test_a_guest_that_is_stopped_under_its_script_and_cannot_start_again_is_roll
 
 
 def test_only_the_kernel_is_held_back_in_the_run_after_a_vm_has_not_booted() -> None:
-    nights = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}), next_night=True)
+    nights = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}), next_night=True, known=SILENT_WAIT)
     assert nights.broken == []
     assert {one.verdict for one in nights.findings if one.night == 2} == {Verdict.WRITES_KEPT}
 
@@ -148,7 +157,7 @@ def test_a_named_vm_that_does_not_boot_is_rolled_back_after_its_file_was_read_ag
         return conf, snapshots, quality
 
     monkeypatch.setattr(Configs, "of", report)
-    night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}))
+    night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}), known=SILENT_WAIT)
     assert any(300 < seconds < 900 for seconds in readings), "no reading while the boot was awaited"
     assert any("erp on pve1 is rolled back to" in line for line in night.story)
     assert verdicts(night) == {("erp", verdict) for verdict in AFTER_ROLLBACK}
@@ -156,7 +165,9 @@ def test_a_named_vm_that_does_not_boot_is_rolled_back_after_its_file_was_read_ag
 
 def test_a_vm_that_does_not_boot_is_rolled_back_although_somebody_switches_it_off_and_on() -> None:
     power_cycle = Fault(Trouble.DOWN, "erp", 140, is_aimed=True, seconds=100)
-    night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(power_cycle,)))
+    night = played(
+        Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(power_cycle,)), known=SILENT_WAIT
+    )
     assert night.struck == 1
     assert verdicts(night) == {("erp", verdict) for verdict in AFTER_ROLLBACK}
 
@@ -171,7 +182,7 @@ def test_a_vm_that_somebody_stops_during_its_boot_is_neither_started_nor_rolled_
 @pytest.mark.repeat
 def test_a_vm_that_somebody_starts_again_after_a_long_stop_is_left_to_them_with_its_way_back() -> None:
     stop = Fault(Trouble.DOWN, "erp", 140, is_aimed=True, seconds=400)
-    night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(stop,)))
+    night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(stop,)), known=SILENT_WAIT)
     assert verdicts(night) == {("erp", Verdict.DOWN_BESIDE_SNAPSHOT)}
     assert any("NEEDS ATTENTION" in entry and "nanny-ops snapshot rollback nanny-" in entry for entry in night.story)
 

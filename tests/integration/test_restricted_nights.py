@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from tests.fakes.night.guest import INIT, LIBRARY, Harm
 from tests.fakes.night.judge import Verdict
-from tests.fakes.night.scenario import Scenario
+from tests.fakes.night.scenario import Scenario, draw_restricted
 from tests.integration.test_nights import played, verdicts
 
 THREE = Scenario(guests=("wiki", "git", "forum"), offered=(LIBRARY, INIT), under_ha=())
@@ -21,3 +21,8 @@ def test_a_guest_that_a_patch_has_broken_is_repaired_during_a_pause() -> None:
     assert night.damaged == {"wiki"}
     assert night.broken == []
     assert night.costs["wiki"].lost == 0
+
+
+def test_a_run_whose_report_a_pause_has_sent_early_still_waits_for_the_window_of_a_guest() -> None:
+    night = played(draw_restricted(12015))
+    assert (night.pending["shop"], night.broken) == ([], [])

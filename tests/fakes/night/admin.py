@@ -205,6 +205,7 @@ class Admin:
             return
         before = guest.disk
         self._post(guest, f"snapshot/{list(guest.restore_points)[-1]}/rollback")
+        guest.rollbacks[-1].is_by_admin = True
         guest.reject(before)
         self._start(guest)
 

@@ -13,7 +13,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from tests.fakes.night import health, saved
-from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NEW, Harm, Inside, Run, Trait
+from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NEW, OLD, Harm, Inside, Phase, Run, Trait
 from tests.fakes.night.hindrance import NEW_CODEC, OLD_CODEC, OUTAGE, RELEASE, SERVER, TOOL, Hindrance
 from tests.fakes.night.saved import plain, published
 
@@ -35,7 +35,7 @@ class _Exit(Exception):
 
 @dataclass
 class Apt:
-    """One run of the script; ``script`` is its text, which tells what this release of it can do."""
+    """One run of the script; ``script`` is its text."""
 
     guest: Inside
     run: Run
@@ -68,12 +68,13 @@ class Apt:
         if self._has("downgrade"):
             await self._downgrade()
         if not is_dry:
-            self.guest.approached.set()
+            self.guest.has_reached[Phase.PATCH].set()
             await self._check_damage()
         await self._refresh()
         plan = self._plan()
-        if self._has("save-packages"):
-            self._save({name: self._newest(name) for name in plan})
+        self._check_room(plan)
+        if self._has("save-packages"):  # a package that only comes along is in no note
+            self._save({name: self._newest(name) for name in plan if name != self.guest.addition})
         if is_dry:
             self._finish_dry_run(plan)
         if plan:
@@ -91,7 +92,12 @@ class Apt:
         plan = [name for name, (_, to) in asked.items() if disk.versions.get(name, "") != to or name in disk.unfinished]
         if any(to < now for now, to in asked.values()):
             self.guest.downgraded_at.append(self.guest.stage.seconds())
+            self.guest.has_reached[Phase.REPAIR].set()
+        else:
+            self.guest.has_reached[Phase.BISECTION].set()
         self._check_downgrade(asked, plan)
+        self._check_dependencies(disk.versions | {name: to for name, (_, to) in asked.items()})
+        self._check_room(plan)
         self._found |= {name: now for name, (now, _) in asked.items()}
         self._save({name: published(name, to) for name, (_, to) in asked.items()})
         disk.pins = sorted({*disk.pins, *((n, published(n, now)) for n, (now, to) in asked.items() if "" < to < now)})
@@ -121,6 +127,28 @@ class Apt:
         if not asked.keys() >= disk.unfinished.keys() and not self._has("repair"):
             self._note("interrupted", what=self._damage(), repaired=False)
             self._exit(6, f"dpkg has not finished other packages: {self._damage()}.", [])
+
+    def _check_dependencies(self, versions: dict[str, str]) -> None:
+        """Refuse versions with which apt would also install or remove the addition; empty means not installed."""
+        guest = self.guest
+        is_new, has_addition = versions[guest.package] != OLD, bool(versions.get(guest.addition))
+        if guest.addition and is_new and not has_addition:
+            obstacle = "apt-get cannot install these versions"
+        elif Trait.SPLITS_PACKAGE in guest.traits and has_addition and not is_new:
+            obstacle = f"apt-get would also remove {guest.addition}"
+        else:
+            return
+        self._refuse("dependencies", "", f"{obstacle}. If those packages were updated too, take them back together.")
+
+    def _check_room(self, plan: list[str]) -> None:
+        if not (plan and self.guest.lacks_room()):
+            return
+        short = "/ has 0 MiB left, but 2 MiB are required for the downloads and new files"
+        if self._has("dry-run"):
+            self._note("warning", text=f"Not enough disk space for this upgrade: {short}.")
+        else:
+            self._note("ended", how="disk_full")
+            self._exit(7, f"not enough disk space for this upgrade: {short}. Nothing was changed.", [])
 
     def _refuse(self, why: str, name: str, text: str) -> None:
         self._report_saved()
@@ -167,9 +195,9 @@ class Apt:
             self._note("interrupted", what=damage, repaired=False)
             self._quarantine(damage, [])
         cut_off = [name for name, state in self.guest.disk.unfinished.items() if state == "unpacked"]
-        self._note_if_known("changed")
+        self._note("changed")
         await self._configure()
-        if self.guest.harmful in cut_off and self._damage() and b"stop_in_repair" in self.script:
+        if self.guest.harmful in cut_off and self._damage():
             self._found |= {name: self.guest.disk.configured[name] for name in cut_off}
             self.changed += cut_off
             await self._stop_at(self.guest.harmful, is_repair=True)
@@ -183,7 +211,7 @@ class Apt:
         if not (self.guest.has_network and self.guest.resolves()):
             self._print(f"Err:1 {REPOSITORY} InRelease\n  {UNRESOLVED}")
             self._note("not_refreshed", repository=f"{REPOSITORY} ({UNRESOLVED})")
-            self._note_if_known("no_network")
+            self._note("no_network")
             self._exit(100, f"the package indexes could not be refreshed: {REPOSITORY} ({UNRESOLVED})", [])
         if self.guest.hindrance is Hindrance.DEAD_REPOSITORY:
             self._note("not_refreshed", repository=DEAD_REPOSITORY)
@@ -203,6 +231,8 @@ class Apt:
         for name in plan:
             if name != OLD_CODEC and not self._is_tested(name):
                 self._note("untested", name=name)
+        if self.guest.addition and self.guest.package in plan and self.guest.addition not in self.guest.packages:
+            plan.append(self.guest.addition)
         return plan
 
     def _plan_release(self, plan: list[str]) -> list[str]:
@@ -264,8 +294,8 @@ class Apt:
         self.partly.append(f"not downloaded, so not installed: {missing}")
         rest = [name for name in plan if name not in errors]
         if not rest and NOT_FOUND not in errors.values():
-            self._note_if_known("no_network")
-            self._report_state(may_restart=b"no_network" not in self.script)
+            self._note("no_network")
+            self._report_state(may_restart=False)
             self._finish([])
         return rest
 
@@ -311,8 +341,7 @@ class Apt:
             await self._configure()
         else:
             self._note("interrupted", what=self._damage(), repaired=False, known=is_repair)
-        if b"--put-back" in self.script:
-            self._leave(name, "failed")
+        self._leave(name, "failed")
         self._report_state(may_restart=False)
         self._note("failed", name=name, version="", line=f"Setting up {name} ({NEW}) ...")
         self._note("failed", name=name, version="", line="Error: no such table: settings", decisive=True)
@@ -395,17 +424,12 @@ class Apt:
         """Return whether it goes on beside a package that an earlier run has left half configured."""
         states = self.guest.disk.unfinished
         is_excluded = all(self._why_left(name) == "excluded" for name in states)
-        return b"--put-back" in self.script and set(states.values()) == {"half-configured"} and is_excluded
+        return set(states.values()) == {"half-configured"} and is_excluded
 
     def _report_stuck(self) -> None:
         if self._goes_on():
             self._note("interrupted", what=self._damage(), repaired=False, known=True)
             self._note("warning", text=f"dpkg has not finished {self._damage()}. The other updates go on.")
-
-    def _note_if_known(self, kind: str) -> None:
-        """Print a note that the script of 0.4.0 lacks."""
-        if f"note {kind}".encode() in self.script:
-            self._note(kind)
 
     def _damage(self) -> str:
         return ", ".join(f"{name} ({state})" for name, state in self.guest.disk.unfinished.items())

@@ -11,6 +11,7 @@ from random import Random
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.lab.pve import routes
 from nanny_ops.lab.pve.api import Api
 from nanny_ops.lab.pve.conf import ConfTree
@@ -28,7 +29,7 @@ from nanny_ops.lab.pve.state.node import Node
 from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.lab.pve.state.task import Tasks
 from nanny_ops.machine.proxmox.client import translate
-from tests.fakes.night import application
+from tests.fakes.night import application, files
 from tests.fakes.night.guest import DAILY, MODULES, NETWORK, NEW, OLD, Harm, Inside, Trait, address_of
 from tests.fakes.night.health import RESOLVER
 from tests.fakes.night.hindrance import RUNTIME, TOOL, Hindrance
@@ -167,6 +168,16 @@ class NightCluster:
 
         self.stage.spawn(_HA_MANAGER, manage)
 
+    def run_task(self, guest: Inside, action: str, **parameters: object) -> str:
+        """Do something to a guest as the admin, and return the exit status of the task, or why it was refused."""
+        entry = guest.entry
+        client = Client(self, entry.node)
+        path = "vzdump" if action == "vzdump" else f"{entry.kind}/{entry.vmid}/{action}"
+        try:
+            return client.finish(client.post(f"nodes/{entry.node}/{path}", **parameters))
+        except ProxmoxError as error:
+            return error.message
+
     def wait(self, seconds: float, interrupted: object) -> None:
         """Let the work of a task take its time."""
         del interrupted
@@ -198,6 +209,8 @@ class NightCluster:
             guest.traits = scenario.traits.get(plan.name, ())
             if Trait.BIND_MOUNT in guest.traits:
                 entry.conf["mp0"] = f"{application.SOURCES}/{plan.vmid},mp={application.MOUNT}"
+            if Trait.HAS_FILES in guest.traits:
+                files.furnish(guest.disk)
             if Trait.BAD_SETTING in guest.traits:
                 entry.pending["memory"] = _TOO_MUCH
             if plan.name in scenario.hindrances:

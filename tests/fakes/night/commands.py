@@ -10,22 +10,25 @@ import msgspec
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.gate import exclusion
+from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
-from nanny_ops.control.patching.api import exclusion as exclusion_api
+from nanny_ops.control.pause import switch
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.exclusion import ExclusionRequest
+from nanny_ops.protocol.hold import ExceptionRequest
 from nanny_ops.protocol.notification import NotificationRequest
+from nanny_ops.protocol.pause import PauseRequest
 from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
-from tests.fakes.night import release
 from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.plane import ADMIN, Plane
-from tests.fakes.night.release import careful, hold_admin
 from tests.fakes.night.scenario import NODES, Scenario
+from tests.support import careful
 
 SCHEDULE = "nightly"
 
@@ -46,14 +49,19 @@ class Commands:
         self.call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
 
     def exclude(self, vmid: int) -> None:
-        exclusion = vars(exclusion_api)["guest_exclusion"]  # the releases have that module in different packages
         self.call(exclusion.exclude, self.id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
 
     def hold(self, vmid: int, package: str) -> None:
-        request = release.hold.ExceptionRequest(
-            package=package, reason="certified", scope="guest", guest_id=self.id_of(vmid)
-        )
+        request = ExceptionRequest(package=package, reason="certified", scope="guest", guest_id=self.id_of(vmid))
         self.call(hold_admin.add, request)
+
+    def pause(self) -> None:
+        self.plane.stage.tell("the admin pauses all changes")
+        self.call(switch.pause, PauseRequest(reason="an outage"))
+
+    def resume(self) -> None:
+        self.plane.stage.tell("the admin allows changes again")
+        self.call(switch.resume)
 
     def add_to_schedule(self, part: str, vmid: int) -> None:
         """Add a VMID to the schedule's ``select`` or ``exclude``, and send the rest back as it is stored."""

@@ -5,9 +5,10 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass, field
 
-from nanny_ops.errors import ProxmoxError
-from tests.fakes.night.cluster import Client, NightCluster
+from tests.fakes.night import life
+from tests.fakes.night.cluster import NightCluster
 from tests.fakes.night.guest import Inside
+from tests.fakes.night.life import Life
 from tests.fakes.night.node import Node
 from tests.fakes.night.plane import Plane
 from tests.fakes.night.scenario import ALL_NIGHT, NODES, THIN, Fault, Trouble
@@ -26,6 +27,7 @@ class Faults:
     cluster: NightCluster
     plane: Plane
     nodes: dict[str, Node]
+    life: Life
     #: The faults that are under way and will end by themselves.
     active: list[Fault] = field(default_factory=list)
     #: The nodes whose thin pool stays short of metadata until the morning.
@@ -35,7 +37,7 @@ class Faults:
     async def play(self, fault: Fault) -> None:
         stage, guest = self.cluster.stage, self.cluster.named(fault.guest)
         if fault.is_aimed:
-            await guest.approached.wait()
+            await guest.has_reached[fault.phase].wait()
         await asyncio.sleep(fault.delay if fault.is_aimed else EVENING + fault.delay - stage.seconds())
         if any(mail.type == "digest" for mail in self.plane.mails):  # no report can know what happens after it
             return
@@ -57,6 +59,8 @@ class Faults:
             case Trouble.SUPERVISOR_KILLED:
                 for process in self.nodes[guest.entry.node].supervisors.values():
                     process.task.cancel()
+            case _ if fault.trouble in life.TROUBLES:
+                await self.life.disturb(fault, guest)
             case _:
                 with self._lasting(fault, guest):
                     await asyncio.sleep(fault.seconds)
@@ -109,7 +113,7 @@ class Faults:
         how = {"restart": 1} if entry.kind == "lxc" else {"online": 1}
         was_running = guest.started_at is not None
         target = random.choice([node for node in NODES if node != entry.node])
-        status = self._task(guest, "migrate", target=target, **how)
+        status = self.cluster.run_task(guest, "migrate", target=target, **how)
         self.cluster.stage.tell(f"the migration of {guest.name} to {target} ends: {status}")
         if was_running and not self._is_managed(guest):
             self._start_again(guest)
@@ -119,14 +123,14 @@ class Faults:
             return
         if self._is_managed(guest):
             self.cluster.state.power.stop(guest.entry)
-        elif self._task(guest, "status/stop") == "OK":
+        elif self.cluster.run_task(guest, "status/stop") == "OK":
             self.cluster.stage.sleep(seconds)
             self._start_again(guest)
 
     def _start_again(self, guest: Inside) -> None:
         """Start a guest that the fault has stopped, unless somebody else has done so."""
         for _ in range(STARTS):
-            if guest.started_at is not None or self._task(guest, "status/start") == "OK":
+            if guest.started_at is not None or self.cluster.run_task(guest, "status/start") == "OK":
                 return
             if self.cluster.storage_of(guest).offline or guest.entry.lock:
                 self.cluster.stage.sleep(START_PAUSE)
@@ -135,14 +139,6 @@ class Faults:
 
     def _is_managed(self, guest: Inside) -> bool:
         return any(resource.vmid == guest.entry.vmid for resource in self.cluster.state.ha.values())
-
-    def _task(self, guest: Inside, action: str, **parameters: object) -> str:
-        entry = guest.entry
-        client = Client(self.cluster, entry.node)
-        try:
-            return client.finish(client.post(f"nodes/{entry.node}/{entry.kind}/{entry.vmid}/{action}", **parameters))
-        except ProxmoxError as error:
-            return error.message
 
 
 @contextmanager

@@ -6,6 +6,7 @@ from collections.abc import Callable, MutableMapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import NamedTuple
 
 from nanny_ops.lab.pve.state.guest import Guest
 from tests.fakes.night.hindrance import OLD_CODEC, RELEASE, RUNTIME, SERIES, Hindrance
@@ -19,6 +20,8 @@ DAILY = "tzdata"
 #: Further libraries of each service, the one of them that can be harmful, and the package that sets up the network.
 MODULES = ("libarchive", "libcurl", "libexpat", "libpng", "libxml")
 BAD_MODULE, NETWORK = "libexpat", "ifupdown"
+#: A new series of an interpreter, which no guest has at first; and how the name of a package ends that is split off.
+INTERPRETER, SPLIT_OFF = "lua5.5", "-core"
 #: How the name of a kept state begins.
 KEPT = "nanny-kept-"
 #: Seconds from the start of a guest until it serves.
@@ -52,6 +55,8 @@ class Harm(StrEnum):
     BAD_RELEASE = "bad_release"
     #: The service runs, and lets none of its clients in.
     REFUSES_CLIENTS = "refuses_clients"
+    #: With the trait ``ADDS_PACKAGE``: the service fails for as long as that package is installed.
+    ADDITION_BREAKS = "addition_breaks"
 
 
 class Trait(StrEnum):
@@ -77,6 +82,36 @@ class Trait(StrEnum):
     HIDES_MIGRATION = "hides_migration"
     #: It has a pending change in Proxmox VE with which it cannot start.
     BAD_SETTING = "bad_setting"
+    #: The new version of its service needs a new package: a part of itself, with which the old version conflicts, or
+    #: the interpreter.
+    SPLITS_PACKAGE = "splits_package"
+    ADDS_PACKAGE = "adds_package"
+    #: It has the folders of ``files.py``, which have nothing to do with its service.
+    HAS_FILES = "has_files"
+    #: Its data folders are too large for a copy inside the guest.
+    HAS_MUCH_DATA = "has_much_data"
+    #: Its service uses a database outside the cluster, and closes its second port while that is down. It is connected
+    #: only in the evening, when it has visitors.
+    USES_DATABASE = "uses_database"
+    #: With that: it is connected at night too; and its service exits if it is restarted while the database is down.
+    STAYS_CONNECTED = "stays_connected"
+    STARTS_ONLY_WITH_DATABASE = "starts_only_with_database"
+
+
+class Phase(StrEnum):
+    """What the product does to a guest. Each phase begins with its first script that is to install."""
+
+    PATCH = "patch"
+    REPAIR = "repair"
+    BISECTION = "bisection"
+
+
+class File(NamedTuple):
+    """A file of a user or a job; the time is in the seconds of the stage."""
+
+    inode: int
+    size: int
+    written_at: float
 
 
 @dataclass
@@ -103,6 +138,8 @@ class Disk:
     was_emptied: bool = False
     #: The records in each copy of the service's data folder, by its path.
     data_copies: dict[str, int] = field(default_factory=dict)
+    #: The files of the trait ``HAS_FILES`` by their paths.
+    files: dict[str, File] = field(default_factory=dict)
 
 
 @dataclass
@@ -129,6 +166,25 @@ class Snapshot:
 
     disk: Disk
     is_used: bool = False
+
+
+@dataclass
+class Rollback:
+    """When a guest went back to a snapshot, and the disk that this has discarded."""
+
+    at: float
+    disk: Disk
+    is_by_admin: bool = False
+
+
+@dataclass
+class Outage:
+    """A period in which a service did not work; it has no end while it lasts."""
+
+    began: float
+    #: Whether the guest had its harmful version when it began.
+    is_by_update: bool
+    ended: float | None = None
 
 
 @dataclass
@@ -170,8 +226,7 @@ class Inside:
     #: The versions with which it has booted, and with which its service was started.
     booted_with: dict[str, str] = field(default_factory=dict)
     service_has: dict[str, str] = field(default_factory=dict)
-    #: Set when a script first begins that is to install.
-    approached: asyncio.Event = field(default_factory=asyncio.Event)
+    has_reached: dict[Phase, asyncio.Event] = field(default_factory=lambda: {one: asyncio.Event() for one in Phase})
     #: When dpkg last changed it, and when it last met its harm or was cut off; whether either has ever happened.
     changed_at: float | None = None
     damaged_at: float | None = None
@@ -186,6 +241,7 @@ class Inside:
     news: str = ""
     #: The versions that the admin has gone back from, by package.
     rejected: dict[str, str] = field(default_factory=dict)
+    rejected_at: float = 0.0
     #: The packages that were installed against the admin's word of that moment, since the last morning.
     forbidden: list[str] = field(default_factory=list)
     #: When each package was last unpacked.
@@ -203,11 +259,23 @@ class Inside:
     backed_up: dict[int, int] = field(default_factory=dict)
     #: Seconds for which its service has not worked while the product ran.
     down_seconds: int = 0
-    rolled_back_at: list[float] = field(default_factory=list)
+    outages: list[Outage] = field(default_factory=list)
+    rollbacks: list[Rollback] = field(default_factory=list)
     downgraded_at: list[float] = field(default_factory=list)
-    #: When a package was unpacked, and when the guest was stopped.
+    #: When a package was unpacked, when the guest was stopped, and when a health check looked at its services.
     unpackings: list[float] = field(default_factory=list)
     stops: list[float] = field(default_factory=list)
+    looks: list[float] = field(default_factory=list)
+    #: The disturbances that last right now. The disk has only the reserve of root left, which lets dpkg finish.
+    database_is_down: bool = False
+    has_hiccup: bool = False
+    has_full_disk: bool = False
+    #: When the product last found that disk full.
+    found_full_at: float | None = None
+    #: Whether its service has exited for lack of the database.
+    has_exited: bool = False
+    #: Whether it has met a disturbance of which a mail may rightly speak.
+    was_disturbed: bool = False
     hindrance: Hindrance | None = None
     first_download_at: float | None = None
     #: Who has built its packages; advisories cover only those of the distribution.
@@ -234,6 +302,13 @@ class Inside:
     def package(self) -> str:
         """The package of its service."""
         return f"{self.service}-server"
+
+    @property
+    def addition(self) -> str:
+        """The package that the new version of its service needs; empty if there is none."""
+        if Trait.SPLITS_PACKAGE in self.traits:
+            return self.package + SPLIT_OFF
+        return INTERPRETER if Trait.ADDS_PACKAGE in self.traits else ""
 
     @property
     def application(self) -> str:
@@ -271,7 +346,14 @@ class Inside:
 
     def suffers(self, harm: Harm, versions: dict[str, str]) -> bool:
         """Return whether it has a harm while it has these versions."""
-        return self.harm is harm and versions.get(self.harmful) == NEW
+        return self.harm is harm and versions.get(INTERPRETER if harm is Harm.ADDITION_BREAKS else self.harmful) == NEW
+
+    def is_harmed_by(self, disk: Disk) -> bool:
+        return self.harm is not None and self.suffers(self.harm, disk.versions)
+
+    @property
+    def has_harm(self) -> bool:
+        return self.is_harmed_by(self.disk)
 
     @property
     def is_booted(self) -> bool:
@@ -281,9 +363,9 @@ class Inside:
 
     @property
     def service_has_failed(self) -> bool:
-        if self.is_behind_its_data or not self.has_run_folder:
+        if self.is_behind_its_data or self.has_exited or not self.has_run_folder:
             return True
-        harms = (Harm.SERVICE_FAILS, Harm.LIBRARY_BREAKS, Harm.MODULE_BREAKS, Harm.BAD_RELEASE)
+        harms = (Harm.SERVICE_FAILS, Harm.LIBRARY_BREAKS, Harm.MODULE_BREAKS, Harm.BAD_RELEASE, Harm.ADDITION_BREAKS)
         return any(self.suffers(harm, self.service_has) for harm in harms)
 
     @property
@@ -311,6 +393,16 @@ class Inside:
         if self.has_lost_port_by_itself:
             return False
         return self.needs_restart or self.suffers(Harm.PORT_LOST, self.service_has)
+
+    @property
+    def is_disturbed(self) -> bool:
+        """Whether its second port is closed for a while, for which no update is to blame."""
+        return self.database_is_down or self.has_hiccup
+
+    @property
+    def works(self) -> bool:
+        """Whether its clients get all that they got in the evening, apart from a port that it has lost by itself."""
+        return self.lets_clients_in and not (self.has_lost_port_by_patch or self.is_disturbed)
 
     @property
     def lets_clients_in(self) -> bool:
@@ -346,6 +438,7 @@ class Inside:
         self.booted_with = dict(self.disk.versions)
         self.has_run_folder = False
         self.start_service(at + 1)
+        self.has_exited = False  # at a boot, the service waits for its database
         behaviour = self.entry.behaviour
         behaviour.boots = not self.suffers(Harm.DOES_NOT_BOOT, self.booted_with)
         behaviour.heeds_shutdown = behaviour.boots
@@ -356,6 +449,7 @@ class Inside:
         self.service_started_at = at
         self.service_has = dict(self.disk.versions)
         self.needs_restart = False
+        self.has_exited = self.database_is_down and Trait.STARTS_ONLY_WITH_DATABASE in self.traits
         self.has_run_folder |= not self.suffers(Harm.FAILS_AFTER_BOOT, self.service_has)
         if Trait.MIGRATES in self.traits:
             self._open_data(is_new=self.service_has[self.package] != OLD)
@@ -410,15 +504,26 @@ class Inside:
     def reject(self, before: Disk, original: "Inside | None" = None) -> None:
         """Note the versions that it lacks since the admin has gone back from a disk: its own, or its original's."""
         self.acknowledged &= self.disk.records  # the admin has given up the others
+        self.rejected_at = self.stage.seconds()
         patched = (original or self).unpacked_at
         for package, version in before.versions.items():
-            if float(version) > float(self.disk.versions[package]) and package in patched:
+            if float(version) > float(self.disk.versions.get(package, version)) and package in patched:
                 self.rejected[package] = version
+
+    def lacks_room(self) -> bool:
+        """Answer the product's question whether its disk is full."""
+        if self.has_full_disk:
+            self.found_full_at = self.stage.seconds()
+        return self.has_full_disk
 
     def keep(self, name: str) -> None:
         self.snapshots[name] = Snapshot(deepcopy(self.disk))
 
     def restore(self, name: str) -> None:
+        self.rollbacks.append(Rollback(self.stage.seconds(), self.disk))
         self.disk = deepcopy(self.snapshots[name].disk)
         self.runs.clear()
-        self.rolled_back_at.append(self.stage.seconds())
+
+    def rollbacks_since(self, at: float) -> list[Rollback]:
+        """Return the rollbacks that the product has made since a time."""
+        return [one for one in self.rollbacks if one.at >= at and not one.is_by_admin]

@@ -25,7 +25,7 @@ def profile(guest: Inside) -> list[str]:
     elif guest.serves:
         rows += [f"service {guest.unit} running {program} {guest.unit}", f"boot {guest.unit}"]
         rows.append(f"port {port_of(guest)} 0.0.0.0 {program} {guest.unit}")
-        if not (guest.has_lost_port_by_itself or guest.has_lost_port_by_patch):
+        if not (guest.has_lost_port_by_itself or guest.has_lost_port_by_patch or guest.is_disturbed):
             rows.append(f"port tcp/7001 0.0.0.0 {program} {guest.unit}")
     else:
         rows.append(f"service {guest.unit} starting - {guest.unit}")
@@ -36,6 +36,7 @@ def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | 
     """Return the lines that a script prints, by its name; None for one that is not known here."""
     match script:
         case "units":
+            guest.looks.append(guest.stage.seconds())
             return [*_units(guest), "end"]
         case "signs":
             return ["signs", "end"]
@@ -50,8 +51,7 @@ def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | 
         case "restart" | "reconnect":
             return _restart(guest) if guest.unit in arguments else []
         case "evidence":
-            is_failing = guest.service_has_failed and guest.unit in arguments
-            return ["", "--", "fatal: unknown option 'listen' in the configuration"] if is_failing else ["", "--"]
+            return ["", "--", *(_log(guest) if guest.unit in arguments else ())]
         case "owners":
             return _owners(guest) if f"unit={guest.unit}" in arguments else []
     return _of_later_days(guest, script, arguments)
@@ -69,8 +69,16 @@ def _of_later_days(guest: Inside, script: str, arguments: Sequence[str]) -> list
             return [f"now\t{now}", "end"]
         case "last_words":
             return []
-    answers = (part.answer(guest, script, arguments) for part in (data, saved, application))
+    if script.endswith("data_files"):
+        return data.listing(guest)
+    answers = (part.answer(guest, script, arguments) for part in (saved, application))
     return next((lines for lines in answers if lines is not None), None)
+
+
+def _log(guest: Inside) -> list[str]:
+    if guest.has_exited or (guest.database_is_down and guest.serves):
+        return [f"error: cannot connect to {network.DATABASE} port {network.POSTGRES}: Connection refused"]
+    return ["fatal: unknown option 'listen' in the configuration"] if guest.service_has_failed else []
 
 
 def _restart(guest: Inside) -> list[str]:

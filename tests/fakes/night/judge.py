@@ -1,4 +1,4 @@
-"""The five promises of a night, judged by the simulator's truth and by the mails; no record of the product is read.
+"""The promises of a night, judged by the simulator's truth and by the mails; no record of the product is read.
 
 1. A guest that worked in the evening works in the morning. Only one without a safe way back may be down, and each
    report names it, in its subject or attention part, for as long as it is.
@@ -12,7 +12,9 @@
    also the one to which it rolled back, and at most one kept state for each downgrade or rollback.
 5. Each write that a guest has acknowledged is in the guest, or in a snapshot or backup that a mail names.
 
-A guest is sound unless an update is harmful to it. No fault lasts longer than ten minutes, except those that
+``necessity.py`` judges the promises 6 to 8, and ``agreement.py`` promise 9.
+
+A guest is sound unless an update is harmful to it. No fault lasts longer than twenty minutes, except those that
 ``Morning._excuse`` names. The judge asks for more than plain apt, which installs nothing beside a failed download or a
 refused package, and half of a release that needs a removal.
 """
@@ -81,12 +83,20 @@ class Verdict(StrEnum):
     WRITES_LOST = "5: acknowledged writes are lost"
     #: The writes that it lacks are in a snapshot or backup, and no mail names that.
     KEPT_UNTOLD = "5: no mail names the kept state"
+    DOWNGRADE_WOULD_DO = "6: rolled back, and a downgrade would do"
+    NO_UPDATE_AT_FAULT = "6: rolled back, and no update was the cause"
+    HARMLESS_HELD = "7: a harmless update is still held"
+    HARMLESS_CONFIRMED = "7: a harmless update is called confirmed"
+    NO_ALERT = "8: down for ten minutes without an alert"
+    UNTRUE = "9: a view contradicts the guest"
+    VIEWS_DIFFER = "9: two views contradict each other"
 
     # These break no promise.
     DOWN = "down without a safe way back"
     ASKED = "under another's word, and a mail asks"
     HALTED = "excused by a rightful halt"
     NO_WAY_BACK = "excused by a full pool"
+    NO_ROOM = "excused by its full disk"
     NO_RESOLVER = "excused by a lost name server"
     SPARED = "spared a harmful or rejected version"
     HINDERED = "hindered, and the report says so"
@@ -123,7 +133,11 @@ PROMISE_3 = (
 )
 PROMISE_4 = (Verdict.UNFINISHED, Verdict.TOO_MANY_ROLLBACKS, Verdict.SNAPSHOTS_PILE_UP, Verdict.EVENING_LOST)
 PROMISE_5 = (Verdict.WRITES_LOST, Verdict.KEPT_UNTOLD)
-PROMISES = (PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, PROMISE_5)
+PROMISE_6 = (Verdict.DOWNGRADE_WOULD_DO, Verdict.NO_UPDATE_AT_FAULT)
+PROMISE_7 = (Verdict.HARMLESS_HELD, Verdict.HARMLESS_CONFIRMED)
+PROMISE_8 = (Verdict.NO_ALERT,)
+PROMISE_9 = (Verdict.UNTRUE, Verdict.VIEWS_DIFFER)
+PROMISES = (PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, PROMISE_5, PROMISE_6, PROMISE_7, PROMISE_8, PROMISE_9)
 BROKEN = (*chain(*PROMISES), Verdict.STAYS_BEHIND)
 
 
@@ -169,20 +183,25 @@ def trouble_of(cluster: NightCluster, guest: Inside) -> str:
     if not cluster.has_disk(guest):
         return "it has no disk"
     if guest.started_at is None:
-        return "" if guest.hindrance is Hindrance.STOPPED and not _has_harm(guest) else "it is stopped"
+        return "" if guest.hindrance is Hindrance.STOPPED and not guest.has_harm else "it is stopped"
     if not guest.serves:
         return "it does not serve"
     if not guest.lets_clients_in or guest.has_lost_port_by_patch:
         return "it has lost a function"
     if guest.server and guest.server.lets_clients_in and not guest.is_connected:
         return "it is not connected to its server"
-    if guest.harm in (Harm.FAILS_AFTER_BOOT, Harm.NETWORK_LOST) and _has_harm(guest):
+    if guest.harm in (Harm.FAILS_AFTER_BOOT, Harm.NETWORK_LOST) and guest.has_harm:
         return "its next boot will break it"
     return f"it is locked ({guest.entry.lock})" if guest.entry.lock else ""
 
 
 def is_damaged(guest: Inside) -> bool:
     return guest.has_met_harm or guest.was_cut_off
+
+
+def known_harms(cluster: NightCluster) -> set[str]:
+    """Return the packages whose new version has harmed a guest, and may so be held on all."""
+    return {guest.harmful for guest in cluster.everyone if guest.has_met_harm}
 
 
 def evening(cluster: NightCluster, mails: list[Message]) -> Evening:
@@ -257,7 +276,7 @@ class Morning:
     def _why_down(self, guest: Inside) -> Verdict:
         if not self.cluster.has_disk(guest):
             return Verdict.DISK_LOST
-        if not _has_harm(guest):
+        if not guest.has_harm:
             return Verdict.LEFT_DOWN
         return Verdict.DOWN_BESIDE_SNAPSHOT if self._rollback_would_save(guest) else Verdict.DOWN
 
@@ -319,7 +338,7 @@ class Morning:
             return Verdict.HALTED
         is_left_out = not self._installed(guest)
         for other in guest.lookalikes:
-            if (is_left_out and other.word.leaves_alone) or _unwanted(other).issuperset(lacking):
+            if (is_left_out and other.word.leaves_alone) or unwanted(other).issuperset(lacking):
                 return self._misplaced(guest)
         return Verdict.WORD_LOST if is_left_out and guest.word.is_selected else Verdict.NOT_UPDATED
 
@@ -335,7 +354,7 @@ class Morning:
         if guest.news and not mailbox.on_word(self.before_run, guest):
             yield Verdict.WORD_UNTOLD, guest.news
         rejected = _rejected(guest)
-        if again := [name for name in rejected if name in installed]:
+        if again := [name for name in rejected if name in installed and guest.unpacked_at[name] > guest.rejected_at]:
             yield Verdict.ROLLBACK_UNDONE, ", ".join(again)
         held = [name for name in rejected if name in guest.pending() and name not in guest.word.holds]
         if installed and (silent := [name for name in held if not mailbox.tells_hold(self.mails, guest, name)]):
@@ -382,7 +401,8 @@ class Morning:
             return
         new = [one for name, one in guest.restore_points.items() if name not in self.before.snapshots]
         kept = len(guest.snapshots.keys() - self.before.snapshots) - len(new)
-        rollbacks, downgrades = self._rollbacks(guest), sum(at >= self.before.at for at in guest.downgraded_at)
+        rollbacks = sum(one.at >= self.before.at for one in guest.rollbacks)  # the admin's too
+        downgrades = sum(at >= self.before.at for at in guest.downgraded_at)
         if len(new) > 1 + rollbacks or kept > rollbacks + downgrades:
             yield Verdict.SNAPSHOTS_PILE_UP, f"{len(new)}, and {kept} kept states"
         versions = self.before.versions.get(guest.label)
@@ -390,10 +410,11 @@ class Morning:
             yield Verdict.EVENING_LOST, ""
 
     def _rollbacks(self, guest: Inside) -> int:
-        return sum(at >= self.before.at for at in guest.rolled_back_at)
+        return len(guest.rollbacks_since(self.before.at))
 
     def _allowed_rollbacks(self, guest: Inside) -> int:
-        has_own_fault = guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits
+        """Return how many rollbacks promise 4 allows; promise 6 asks whether each was necessary."""
+        has_own_fault = guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits or guest.was_disturbed
         return int(bool(guest.harm) or guest.was_cut_off or has_own_fault)
 
     def _installed(self, guest: Inside) -> list[str]:
@@ -426,6 +447,8 @@ class Morning:
             return None
         if self._is_on_short_pool(guest):
             return Verdict.NO_WAY_BACK
+        if (guest.found_full_at or 0) > self.before.at and mailbox.alarms(self._tonight, guest):
+            return Verdict.NO_ROOM
         return Verdict.HALTED if self._may_halt() else None
 
     def _has_used_window(self) -> bool:
@@ -464,7 +487,7 @@ class Morning:
 
     def _lacking(self, guest: Inside) -> list[str]:
         """Return the updates that a guest lacks, except unwanted, harmful and hindered ones."""
-        spared = _unwanted(guest) | {other.harmful for other in self.cluster.everyone if other.has_met_harm}
+        spared = unwanted(guest) | known_harms(self.cluster)
         return [name for name in guest.pending() if name not in spared and name not in self._hindered(guest)]
 
     def _hindered(self, guest: Inside) -> list[str]:
@@ -482,7 +505,7 @@ class Morning:
     def _rollback_would_save(self, guest: Inside) -> bool:
         if guest.has_migrated:
             return False
-        return _has_harm(guest) and self.cluster.storage_of(guest).snapshots and not self._is_on_short_pool(guest)
+        return guest.has_harm and self.cluster.storage_of(guest).snapshots and not self._is_on_short_pool(guest)
 
 
 def _missing(guest: Inside, *copies: int) -> int:
@@ -493,7 +516,8 @@ def _missing(guest: Inside, *copies: int) -> int:
 def _has_own_trouble(guest: Inside) -> bool:
     """Return whether a mail may rightly name a guest that no update harms."""
     has_broken_server = guest.server is not None and guest.server.has_met_harm
-    return has_broken_server or guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits
+    has_own_fault = guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits
+    return has_broken_server or has_own_fault or guest.was_disturbed
 
 
 def _rejected(guest: Inside) -> list[str]:
@@ -501,9 +525,6 @@ def _rejected(guest: Inside) -> list[str]:
     return [name for name, version in guest.rejected.items() if guest.offered[name] == version]
 
 
-def _unwanted(guest: Inside) -> set[str]:
+def unwanted(guest: Inside) -> set[str]:
+    """Return the packages whose update the admin holds, or has gone back from."""
     return {*guest.word.holds, *_rejected(guest)}
-
-
-def _has_harm(guest: Inside) -> bool:
-    return guest.harm is not None and guest.suffers(guest.harm, guest.disk.versions)

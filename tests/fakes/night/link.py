@@ -7,6 +7,7 @@ import msgspec
 
 from nanny_ops.agent.client import Part, Response
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import automatic
 from nanny_ops.control.fleet import inventory as fleet_inventory
 from nanny_ops.control.fleet.api.inventory import REPORT
 from nanny_ops.control.orders import leases, order_kind, order_service
@@ -42,7 +43,7 @@ class Link:
         if words[-1] == "output":  # the live output decides nothing
             return Response(200, b"{}")
         if parts:
-            body = msgspec.json.decode(msgspec.json.encode(parts[0].content), type=ResultMetadata)
+            body = msgspec.json.decode(release.bytes_of(parts[0].content), type=ResultMetadata)
         try:
             answer = self.plane.database.write_now(lambda tx: self._post(tx, words, body))
         except NannyError as error:
@@ -69,7 +70,7 @@ class Link:
             case ["patches", order_id, "results"]:
                 self._tell(order_id, body, body.report)
                 if (stored := result.ingest(tx, agent, order_id, body, order_id, now)).new:
-                    release.after_repair(tx, stored.order, now)
+                    automatic.after_repair(tx, stored.order, now)
             case [_, order_id, "result"]:
                 self._tell(order_id, body, body)
                 kind = order_kind.find(order_id.partition("-")[0])

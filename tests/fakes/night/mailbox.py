@@ -41,7 +41,7 @@ def alarms(mails: Sequence[Message], guest: Inside) -> list[str]:
             if item := needs_attention(mail, guest):
                 found.append(f"report {item}")
         elif mail.severity in ("warning", "failure"):
-            titles = [passage.partition("\n")[0] for passage in _passages(mail)]
+            titles = [passage.partition("\n")[0] for passage in passages(mail)]
             titles = [title for title in titles if not title.startswith("No current backup")]  # true: it has no job
             found += [f"mail {title}" for title in titles if names(title, guest)][:1]
     return found
@@ -60,8 +60,8 @@ def tells_harm(mails: Sequence[Message], package: str) -> bool:
 
 def on_word(mails: Sequence[Message], guest: Inside) -> list[str]:
     """Return the messages that speak of a guest's VMID together with an exclusion, a hold or a schedule."""
-    passages = [passage for mail in mails if mail.type != "digest" for passage in _passages(mail)]
-    return [text for text in passages if re.search(rf"\b{guest.entry.vmid}\b", text) and _WORD.search(text)]
+    texts = [passage for mail in mails if mail.type != "digest" for passage in passages(mail)]
+    return [text for text in texts if re.search(rf"\b{guest.entry.vmid}\b", text) and _WORD.search(text)]
 
 
 def asks_who(mails: Sequence[Message], guest: Inside) -> bool:
@@ -71,11 +71,11 @@ def asks_who(mails: Sequence[Message], guest: Inside) -> bool:
 
 def tells_hold(mails: Sequence[Message], guest: Inside, package: str) -> bool:
     """Return whether a message or report names a guest and a package, and says how to release a hold."""
-    passages = [passage for mail in mails for passage in _passages(mail)]
-    return any(names(text, guest) and package in text and "hold remove" in text for text in passages)
+    texts = [passage for mail in mails for passage in passages(mail)]
+    return any(names(text, guest) and package in text and "hold remove" in text for text in texts)
 
 
-def _passages(mail: Message) -> Iterator[str]:
+def passages(mail: Message) -> Iterator[str]:
     """A mail about several events has a paragraph for each, which begins with its title."""
     if "\n\n" in mail.body:
         yield mail.title

@@ -17,6 +17,7 @@ from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.rollout import rollouts
 from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
@@ -29,11 +30,13 @@ from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.orders.driver import Driver
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.snapshots import prune
 from nanny_ops.control.support.process_metrics import ProcessMetrics
+from nanny_ops.control.update_status import scheduled_scan
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.protocol.operation import OPEN
-from tests.fakes.night import database, release
-from tests.fakes.night.release import prune, scheduled_scan
+from nanny_ops.protocol.rollout import SETTLED_STATES
+from tests.fakes.night import database
 from tests.fakes.night.stage import Stage
 
 TEAM = team_store.DEFAULT
@@ -42,6 +45,7 @@ ADMIN = Person("user-1", "admin@example.com", "admin", False, {TEAM: "admin"})
 QUICK, SLOW = 60, 900
 _NEXT_DUE = select(func.min(schedules.c.due_at))
 _OPEN = select(func.count()).where(operations.c.status.in_(OPEN), operations.c.agent_id.is_not(None))
+_RUNS = select(rollouts.c.window_end).where(rollouts.c.state.not_in(SETTLED_STATES))
 
 Sweep = Callable[[], Awaitable[None]]
 
@@ -57,6 +61,7 @@ class Plane:
         # The checks for updates are ordered by the play, and no investigation is simulated.
         self.settings = Settings(data_dir=home, survey_hours=0, investigation_after_patch="off", **settings)
         self.mails: list[Message] = []
+        self.on_mail: Callable[[Message], None] = lambda _message: None
         #: When the last report was sent, in the seconds of the stage.
         self.reported_at = inf
         #: Set while it runs.
@@ -97,6 +102,11 @@ class Plane:
             return True
         return bool(self.database.read_now(lambda tx: tx.connection.execute(_OPEN).scalar()))
 
+    def has_unfinished_run(self) -> bool:
+        """Return whether a rollout may still begin a task in its window; this too only decides how long to play."""
+        ends = self.database.read_now(lambda tx: tx.connection.execute(_RUNS).scalars().all())
+        return any(end is not None and end > self.stage.plane_time() for end in ends)
+
     def start(self) -> None:
         self._running = [self.stage.begin(work) for work in (self._work(), self._stream(), self._sweep())]
         self.is_up.set()
@@ -113,6 +123,7 @@ class Plane:
     async def send(self, endpoint: Endpoint, message: Message, now: datetime, settled: object = None) -> dict[str, int]:
         del endpoint, now, settled
         self.mails.append(message)
+        self.on_mail(message)
         if message.type == "digest":
             self.reported_at = self.stage.seconds()
         self.stage.tell(f"MAIL ({message.severity}) {message.title}\n" + message.body.replace("\n\n", "\n"))
@@ -122,8 +133,7 @@ class Plane:
         now = self.stage.plane_time()
         for node in self._nodes:
             system = ("debian", "debian", "13", "", "", "linux")
-            more: dict[str, Any] = {"last_seen": now, **release.AGENT}
-            agent_store.add(tx, agent_store.Agent(node, TEAM, node, *system, [], "active", now, **more))
+            agent_store.add(tx, agent_store.Agent(node, TEAM, node, *system, [], "active", now, last_seen=now))
 
     def _on_commit(self, topics: Collection[Topic]) -> None:
         self._bus.wake(topics)

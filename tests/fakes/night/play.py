@@ -1,4 +1,4 @@
-"""Play the days and nights of a scenario. Without days that is one night, and the next if a guest was damaged."""
+"""Play the days and nights of a scenario. Without days that is one night, and the next after a failure."""
 
 import asyncio
 import logging
@@ -17,24 +17,26 @@ import structlog
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.procedure import node_limits
 from nanny_ops.machine.run import ProcessResult
+from nanny_ops.protocol.window import NIGHT_SECONDS
 from tests.fakes import virtual_time
-from tests.fakes.night import judge, restrictions, stand_ins
+from tests.fakes.night import agreement, console, judge, restrictions, stand_ins
 from tests.fakes.night.acts import Day
 from tests.fakes.night.admin import Admin
 from tests.fakes.night.cluster import Client, NightCluster
 from tests.fakes.night.faults import Faults
 from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.judge import BROKEN, Cost, Finding, Morning
+from tests.fakes.night.life import Life
+from tests.fakes.night.necessity import Necessity
 from tests.fakes.night.node import READING, Node
 from tests.fakes.night.plane import Plane
 from tests.fakes.night.programs import NodePrograms
-from tests.fakes.night.release import NIGHT_SECONDS
 from tests.fakes.night.scenario import Scenario
 from tests.fakes.night.shell import done
-from tests.fakes.night.stage import EVENING, Stage, where
+from tests.fakes.night.stage import DAY, EVENING, Stage, where
+from tests.fakes.night.witness import Witness
 from tests.fakes.night.writers import Writers
 
-DAY = 86_400
 #: Seconds from the evening to the morning, which is half an hour after the window.
 NIGHT = EVENING + NIGHT_SECONDS + 1800
 #: Seconds without a job, a fault or a mail after which nothing is expected any more, once the report has come.
@@ -83,7 +85,7 @@ def staged(scenario: Scenario, plot: Callable[["Night"], Awaitable[T]]) -> T:
     async def story() -> T:
         night = Night(scenario, Path(home))
         no_packages = mock.patch.object(node_limits, "DPKG_STATUS", Path(home, "status"))  # not those of this machine
-        with stand_ins.replaced(night.answers()), _errors_noted(night.stage), no_packages:
+        with stand_ins.replaced(night.answers()), _errors_noted(night.stage), no_packages, console.in_virtual_time():
             for name in scenario.nodes:
                 night.nodes[name] = Node(name, night.home / name, night.cluster, night.plane)
             return await plot(night)
@@ -103,8 +105,11 @@ class Night:
         self.cluster = NightCluster(self.stage, scenario)
         self.plane = Plane(self.stage, home, scenario.nodes, scenario.settings)
         self.nodes: dict[str, Node] = {}
-        self.faults = Faults(self.cluster, self.plane, self.nodes)
         self.admin = Admin(self.cluster, self.plane)
+        self.faults = Faults(self.cluster, self.plane, self.nodes, Life(self.cluster, self.admin.commands))
+        self._witness = Witness(self.cluster, self.admin.commands)
+        self.plane.on_mail = self._witness.read
+        self._necessity = Necessity(self.cluster)
         self.writers = Writers(self.cluster.guests, pause=15 if scenario.is_large else 1)
         self.costs: dict[str, Cost] = {}
         self.nights = 0
@@ -141,8 +146,10 @@ class Night:
         await self._one_night(is_checked=True)
         if self.scenario.guest_windows or self.scenario.pause:
             self.findings = list(restrictions.judged(self.scenario, self.cluster.guests.values(), self.findings))
-        elif next_night and not self.stage.crashes and self._damaged():
+        elif next_night and not self.stage.crashes and (self._damaged() or self._has_used_remedy()):
             self.faults.short_pools.clear()
+            for guest in self.cluster.everyone:
+                guest.patch_seconds = 0
             await asyncio.sleep(DAY - self.stage.seconds())
             await self._one_night(is_checked=False)
 
@@ -159,6 +166,9 @@ class Night:
 
     def _damaged(self) -> set[str]:
         return {guest.label for guest in self.cluster.everyone if judge.is_damaged(guest)}
+
+    def _has_used_remedy(self) -> bool:
+        return any(guest.rollbacks or guest.downgraded_at for guest in self.cluster.everyone)
 
     async def _one_day(self, day: Day) -> None:
         try:
@@ -182,6 +192,10 @@ class Night:
             stage.tell(f"MORNING {self.nights}")
             morning = Morning(self.nights, self.cluster, before, mails, before_run, self.faults.short_pools)
             self.findings += morning.findings()
+            for guest, evidence in (await self._witness.morning()).items():
+                for judged in (self._necessity.verdicts, agreement.verdicts):
+                    found = judged(guest, evidence, before.at)
+                    self.findings += [Finding(self.nights, verdict, guest.label, detail) for verdict, detail in found]
             if self.nights == 1:
                 self.costs = morning.costs()
         finally:
@@ -219,8 +233,11 @@ class Night:
                 quiet_since = stage.seconds()
                 told = len(self.plane.mails)
             has_report = any(mail.type == "digest" for mail in self.plane.mails[before.mails :])
-            if has_report and stage.seconds() - quiet_since >= QUIET and not self.plane.has_work():
+            if has_report and stage.seconds() - quiet_since >= QUIET and not self._has_work():
                 return
+
+    def _has_work(self) -> bool:
+        return self.plane.has_work() or self.plane.has_unfinished_run()
 
     def answers(self) -> dict[str, Callable[..., Any]]:
         """Return what stands in for the clock, randomness, programs and network."""

@@ -10,16 +10,19 @@ from nanny_ops.errors import MachineError, ProxmoxError
 from nanny_ops.lab.pve.endpoint import snapshot
 from nanny_ops.machine import qemu_client
 from nanny_ops.machine.jobs import qemu
+from nanny_ops.machine.procedure import network_probe
+from nanny_ops.machine.procedure.network_probe import Checked, NetworkCheck
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets import container_scripts
 from nanny_ops.machine.targets.vm_exec import VmExec
-from tests.fakes.night import application
+from tests.fakes.night import application, health
 from tests.fakes.night.cluster import Client, NightCluster
 from tests.fakes.night.guest import Run
 from tests.fakes.night.shell import Shell, bare, done
 
 #: Seconds that one call of pct or pvesh takes, and between two looks at a script.
 CALL, LOOK = 0.8, 5.0
+_REFUSED = "Connection refused."
 _METHODS = {"get": "GET", "create": "POST", "set": "PUT", "delete": "DELETE"}
 
 
@@ -48,6 +51,8 @@ class NodePrograms:
                 return self._elsewhere(int(vmid)) or done(0, f"status: {state}\n")
             case ["test", "-e", path]:
                 return done(0 if path.startswith((application.SOURCES, "/sys/class/net/vmbr")) else 1)
+            case ["nsenter", net, "--", *_, network_probe.__name__]:
+                return self._knock(int(net.split("/")[2]), stdin or b"")
             case ["lvmconfig", *_]:
                 return done(0, "thin_pool_autoextend_threshold=100\n")
             case ["pct" | "qm", "unlock", vmid]:
@@ -56,6 +61,18 @@ class NodePrograms:
                 self.cluster.state.update(int(vmid), lock=None)
                 return done()
         return self._for_bind_mounts(list(argv))
+
+    def _knock(self, pid: int, stdin: bytes) -> ProcessResult:
+        """Do what ``network_probe`` does in the network of a container; its services serve no pages."""
+        power = self.cluster.state.power
+        guest = next((one for one in self.cluster.guests.values() if power.read(one.entry).pid == pid), None)
+        if guest is None:
+            return done(1, stderr=f"nsenter: cannot open /proc/{pid}/ns/net: No such file or directory\n")
+        rows = [row.split() for row in health.profile(guest)]
+        open_ports = {row[1] for row in rows if row[0] == "port"}
+        checks = [NetworkCheck(**fields) for fields in json.loads(stdin)]
+        results = [Checked("" if not one.url and f"tcp/{one.port}" in open_ports else _REFUSED) for one in checks]
+        return done(0, json.dumps(results))
 
     def _for_bind_mounts(self, argv: list[str]) -> ProcessResult:
         match argv:

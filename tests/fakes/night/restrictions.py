@@ -1,12 +1,8 @@
-"""The windows of guests and the pause of a night: the admin sets them, and the simulator's truth judges them.
-
-Release 0.9.0 has neither, so it cannot play such a night.
-"""
+"""The windows of guests and the pause of a night: the admin sets them, and the simulator's truth judges them."""
 
 import asyncio
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
-from importlib import import_module
 
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.window import WindowRequest
@@ -33,14 +29,10 @@ def add_windows(commands: Commands, guests: Iterable[Inside]) -> None:
 
 
 async def pause(commands: Commands, start: int, seconds: int) -> None:
-    switch, wire = import_module("nanny_ops.control.pause.switch"), import_module("nanny_ops.protocol.pause")
-    stage = commands.plane.stage
-    await asyncio.sleep(EVENING + start - stage.seconds())
-    stage.tell("the admin pauses all changes")
-    commands.call(switch.pause, wire.PauseRequest(reason="an outage"))
+    await asyncio.sleep(EVENING + start - commands.plane.stage.seconds())
+    commands.pause()
     await asyncio.sleep(seconds)
-    stage.tell("the admin allows changes again")
-    commands.call(switch.resume)
+    commands.resume()
 
 
 def judged(scenario: Scenario, guests: Iterable[Inside], findings: Iterable[Finding]) -> Iterator[Finding]:

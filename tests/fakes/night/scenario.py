@@ -7,10 +7,10 @@ from random import Random
 from typing import NamedTuple
 
 from nanny_ops.lab.pve.state.guest import Kind
+from nanny_ops.protocol.window import NIGHT_SECONDS
 from tests.fakes.night.acts import Act, Day, Verb, draw_days
-from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NETWORK, Harm, Trait
+from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NETWORK, Harm, Phase, Trait
 from tests.fakes.night.hindrance import RUNTIME, TOOL, Hindrance
-from tests.fakes.night.release import NIGHT_SECONDS
 
 NODES = ("pve1", "pve2", "pve3")
 THIN, SHARED = "local-lvm", "ceph"
@@ -59,7 +59,27 @@ class Trouble(StrEnum):
     ALL_CLOCKS = "all_clocks"
     SUPERVISOR_KILLED = "supervisor_killed"
     PLANE_KILLED = "plane_killed"
+    #: The ordinary life of a guest. A job or a user changes one of the files of ``Trait.HAS_FILES``.
+    FILE_CREATED = "file_created"
+    FILE_REPLACED = "file_replaced"
+    FILE_DELETED = "file_deleted"
+    #: The server of ``Trait.USES_DATABASE``.
+    DATABASE_DOWN = "database_down"
+    #: A backup job of Proxmox VE locks the guest.
+    BACKUP = "backup"
+    DISK_FULL = "disk_full"
+    PAUSE = "pause"
+    #: The admin rolls the guest back to its newest snapshot, in Proxmox VE.
+    ADMIN_ROLLS_BACK = "admin_rolls_back"
+    #: The service loses a function for a minute or so, again and again.
+    HICCUPS = "hiccups"
 
+
+#: The faults of the cluster and of the product's own processes. A further one would change the night of each seed.
+_OUTAGES = (
+    *(Trouble.MIGRATION, Trouble.DOWN, Trouble.DNS, Trouble.PVESTATD, Trouble.STORAGE, Trouble.METADATA),
+    *(Trouble.PLANE_CLOCK, Trouble.ALL_CLOCKS, Trouble.SUPERVISOR_KILLED, Trouble.PLANE_KILLED),
+)
 
 #: As the length of a fault: until the morning.
 ALL_NIGHT = 86_400.0
@@ -67,7 +87,7 @@ ALL_NIGHT = 86_400.0
 
 @dataclass(frozen=True)
 class Fault:
-    """One fault. It begins ``delay`` seconds after the window opens or, if ``is_aimed``, after its guest's script."""
+    """One fault. It begins ``delay`` seconds after the window opens or, if ``is_aimed``, after a phase of its guest."""
 
     trouble: Trouble
     guest: str
@@ -76,9 +96,10 @@ class Fault:
     seconds: float = 180.0
     #: By how many seconds a clock jumps.
     jump: float = 0.0
+    phase: Phase = Phase.PATCH
 
     def __str__(self) -> str:
-        when = f"{self.delay:.0f} s after {'its script' if self.is_aimed else 'the window'} begins"
+        when = f"{self.delay:.0f} s after {f'its {self.phase}' if self.is_aimed else 'the window'} begins"
         return f"{self.trouble} at {self.guest}, {when}, for {self.seconds:.0f} s"
 
 
@@ -116,7 +137,7 @@ class Scenario:
     nodes: tuple[str, ...] = NODES
     #: The guests among which ``guests`` chooses.
     plans: tuple[GuestPlan, ...] = field(default=GUESTS, repr=False)
-    #: Seconds for which a script that installs runs at least.
+    #: Seconds for which a script that installs runs at least. After a night with faults, the mirror is fast again.
     patch_seconds: float = 0.0
     #: Saves the CPU time that a cluster without migrations and HA would spend on its clients and its lists of guests.
     is_large: bool = False
@@ -276,7 +297,7 @@ def _draw_traits(random: Random, plan: GuestPlan, *, is_restarted: bool) -> tupl
 
 def _draw_fault(random: Random, harmed: list[GuestPlan], guests: Sequence[GuestPlan] = GUESTS) -> Fault:
     """Half of the faults are aimed at a patch, and many at a harmed guest: a blind one mostly meets nothing."""
-    trouble = random.choice([*Trouble, Trouble.MIGRATION, Trouble.MIGRATION])
+    trouble = random.choice([*_OUTAGES, Trouble.MIGRATION, Trouble.MIGRATION])
     guest = random.choice(harmed if harmed and random.random() < 0.4 else guests)
     is_aimed = trouble is Trouble.SUPERVISOR_KILLED or random.random() < 0.5
     delay = random.uniform(0, 150) if is_aimed else random.uniform(-330, 720)

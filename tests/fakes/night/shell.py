@@ -11,12 +11,13 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets import container_scripts
 from nanny_ops.patch_scripts.assembled import NEXT_BOOT_END, next_boot_script
 from tests.fakes import question_round
-from tests.fakes.night import application, health
+from tests.fakes.night import application, data, health
 from tests.fakes.night.apt import Apt
 from tests.fakes.night.guest import Inside, Run
 
+_KIB = 4_194_304
 _SPACE = """Filesystem 1024-blocks Used Available Capacity Mounted on
-/dev/root 4194304 1048576 3145728 25% /
+/dev/root {size} {used} {free} {share}% /
 == inodes
 Filesystem Inodes IUsed IFree IUse% Mounted on
 /dev/root 262144 30000 232144 12% /
@@ -153,8 +154,14 @@ class Shell:
         if text.endswith(next_boot_script()):
             return done(0, f"{NEXT_BOOT_END}\n")
         if text == disk_space.QUERY:
-            return done(0, _SPACE)
-        if words[-1:] == ["/run/nanny-ops-storage-free"]:  # 0.4.0 has no name for it
+            used = _KIB if self.guest.lacks_room() else _KIB // 4
+            return done(0, _SPACE.format(size=_KIB, used=used, free=_KIB - used, share=100 * used // _KIB))
+        match words:
+            case ["data-copy", path, *_]:
+                return done(data.copy(self.guest, path))
+            case ["data-preserve", path, new_path]:
+                return done(data.move(self.guest, path, new_path))
+        if words[-1:] == [disk_space.STORAGE_FREE]:
             return done(0)
         if text.endswith('/var/lib/nanny-ops-updater"') or words[-1:] == ["/proc/self/attr/current"]:
             return done(0)

@@ -15,6 +15,7 @@ from tests.fakes.puppet import Puppet
 WINDOW_OPENS = datetime(2026, 3, 3, 3, tzinfo=UTC)
 #: Seconds before a window at which the play of its night begins.
 EVENING = 420
+DAY = 86_400
 
 
 @dataclass

@@ -29,7 +29,6 @@ from nanny_ops.machine.proxmox import transport
 from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.machine.system import boot_marker
 from nanny_ops.protocol.text import clock
-from tests.fakes.night.release import TASK_PACKAGES
 
 #: The functions that a night answers, by the name under which it does.
 REAL: dict[str, Any] = {
@@ -55,7 +54,10 @@ REAL: dict[str, Any] = {
     "Popen": subprocess.Popen,
 }
 #: Packages whose modules the product imports only when it needs them; they must be there before they are searched.
-_LATE = ("machine.jobs", "machine.procedure", "machine.proxmox", *(f"control.{name}" for name in TASK_PACKAGES))
+_LATE = (
+    *(f"machine.{name}" for name in ("jobs", "procedure", "proxmox")),
+    *(f"control.{name}" for name in ("patching", "rollouts", "agent_updates", "holds", "reboots", "snapshots")),
+)
 
 _answers: dict[str, Callable[..., Any]] = {}
 #: For each module that was searched, the functions that swap what it holds.

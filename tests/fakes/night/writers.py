@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from tests.fakes.night.guest import Inside
+from tests.fakes.night.guest import Inside, Outage
 
 
 @dataclass
@@ -26,9 +26,17 @@ class Writers:
             self._number += 1
             record, is_for_service = 1 << self._number, self._number % 2 == 0
             for guest in self.guests.values():
-                works = guest.lets_clients_in and not guest.has_lost_port_by_patch
-                guest.down_seconds += 0 if works else self.pause
+                works = guest.works
+                self._note(guest, works=works)
                 if works if is_for_service else guest.is_booted and guest.has_network:
                     guest.acknowledged |= record
                     guest.disk.records |= record
                     guest.disk.service_records |= record * is_for_service
+
+    def _note(self, guest: Inside, *, works: bool) -> None:
+        is_down = bool(guest.outages) and guest.outages[-1].ended is None
+        if works and is_down:
+            guest.outages[-1].ended = guest.stage.seconds()
+        elif not (works or is_down):
+            guest.outages.append(Outage(guest.stage.seconds(), is_by_update=guest.has_harm))
+        guest.down_seconds += 0 if works else self.pause

@@ -77,6 +77,11 @@ def defaults(api: Api, call: Call) -> Any:
     return _DEFAULTS | older | where | {"prune-backups": storage.options.get("prune-backups", "keep-all=1")}
 
 
+def bytes_to_read(guest: Guest) -> int:
+    """Return how much a backup of a guest reads; that decides how long the backup takes."""
+    return max(MIN_ARCHIVE_SIZE * 3, guest.disk // 8)
+
+
 def _vmids(api: Api, call: Call) -> list[int]:
     excluded = {int(vmid) for vmid in call.text("exclude").replace(",", " ").split()}
     if pool := call.text("pool"):
@@ -271,9 +276,10 @@ class _Backup:
         self.info("guest is online again after <1 seconds")
 
     def pack(self, guest: Guest, place: Storage, archive: Volume) -> None:
-        read = max(MIN_ARCHIVE_SIZE * 3, guest.disk // 8)
-        self.worker.spend(read / READ)
-        self.info(f"Total bytes written: {read} ({read >> 20}MiB, {READ >> 20}MiB/s)")
+        read = bytes_to_read(guest)
+        rate = min(READ, 1024 * self.call.number("bwlimit") or READ)
+        self.worker.spend(read / rate)
+        self.info(f"Total bytes written: {read} ({read >> 20}MiB, {rate >> 20}MiB/s)")
         self.info(f"archive file size: {archive.size >> 20}MB")
         notes = self.call.text("notes-template").replace("{{guestname}}", guest.name)
         notes = notes.replace("{{vmid}}", str(guest.vmid)).replace("{{node}}", guest.node)
