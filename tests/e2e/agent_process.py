@@ -15,7 +15,7 @@ from typing import Any
 
 from nanny_ops.lab.lab import Lab, LabNode
 from tests.fakes.policies import OWN_SCRIPTS
-from tests.support import forked_program, processes
+from tests.support import forked_program, job_server, processes
 from tests.support.job_contract import supervisors
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
@@ -72,7 +72,9 @@ class AgentProcess:
         secret.write_text(f"{self.lab.token_id}={self.lab.token_secret}\n")
         policy = self.directory / "policy.toml"
         policy.write_text(POLICY)
-        inherited = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
+        inherited = {
+            key: value for key, value in os.environ.items() if not key.startswith("NANNY") or key == job_server.VARIABLE
+        }
         return inherited | {
             "PATH": f"{self.node.bin_dir}:{os.environ['PATH']}",
             "NANNYAPI_URL": self.url,

@@ -14,6 +14,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from argon2 import PasswordHasher
@@ -21,6 +22,8 @@ from argon2.profiles import CHEAPEST
 
 from nanny_ops.cli import launch
 from nanny_ops.control.accounts import users
+from nanny_ops.machine.launch import launcher
+from tests.support import job_server
 from tests.support.tiers import is_full
 
 BIN = Path(sys.executable).parent
@@ -82,6 +85,7 @@ def _main(argv: list[str], env: dict[str, str], log_file: Path) -> None:
     # At their real cost, each new account and each sign-in with an unknown name takes a fifth of a second.
     users._hasher = PasswordHasher.from_parameters(CHEAPEST)
     users._NOBODY = users.hash_password(secrets.token_hex())
+    launcher._fork_server = partial(job_server.command, env.get(job_server.VARIABLE, job_server.SPEED))
     if "STEP_GATE" in env:
         importlib.import_module("tests.step_gate.sitecustomize")
     sys.argv = [str(BIN / argv[0]), *argv[1:]]

@@ -1,7 +1,6 @@
 """The agent's fork server for the jobs of one node, with all that differs from a real node.
 
-Watches are shorter, and the ports and boots of simulated guests are read from their files. These parts are replaced in
-this process, so that a real agent has no setting that weakens its checks.
+Watches are shorter, and the ports and boots of simulated guests are read from their files.
 
 Usage: ``python -m nanny_ops.lab.demo.node.job_server FOLDER SIMULATED_GUESTS``, with the node's ``pct`` in the PATH.
 """
@@ -10,7 +9,7 @@ import json
 import math
 import os
 import sys
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -19,16 +18,13 @@ from unittest import mock
 import msgspec
 
 from nanny_ops.errors import VerbRefused
+from nanny_ops.lab import short_waits
 from nanny_ops.lab.guests.sealed import network
 from nanny_ops.lab.guests.simulated import SimulatedGuest
 from nanny_ops.machine import fork_server, supervisor
-from nanny_ops.machine.jobs import guest_return
 from nanny_ops.machine.jobs.reboot_job import RebootRun
 from nanny_ops.machine.procedure import target_network
-from nanny_ops.machine.procedure.health import watcher
 from nanny_ops.machine.procedure.health.asking.client import Exchange
-from nanny_ops.machine.procedure.health.judgement import Judgement
-from nanny_ops.machine.procedure.health.sample import Sample
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.network_probe import Checked, NetworkCheck
 from nanny_ops.machine.procedure.target_network import check, run_python
@@ -38,27 +34,6 @@ from nanny_ops.protocol.operation import Outcome
 #: How many times shorter the pauses of a watch are.
 SPEED = 20
 READY = "The job server listens."
-
-
-@dataclass
-class ShortWatch(Judgement):
-    """The real judgement with all its looks; most of each pause is skipped, and counted as if it had passed."""
-
-    skipped: float = 0
-
-    def see(self, look: Sample, at: float, **allowed: bool) -> None:
-        """Judge a further look."""
-        super().see(look, at + self.skipped, **allowed)
-        self.skipped += self.pause - self.pause / SPEED
-        self.pause /= SPEED
-
-    def note_restarts(self, names: Collection[str], at: float) -> None:
-        """Record the restarts of services."""
-        super().note_restarts(names, at + self.skipped)
-
-    def miss(self, why: str, at: float, *, stopped: bool) -> None:
-        """Take a failed look into account; the pause after it keeps its length, as this machine may be overloaded."""
-        super().miss(why, at + self.skipped, stopped=stopped)
 
 
 @dataclass(frozen=True)
@@ -102,8 +77,7 @@ def main(folder: Path, simulated: Path) -> None:
     folder.mkdir(mode=0o700, parents=True)
     with (
         mock.patch.multiple(fork_server, run_job=run_job),
-        mock.patch.multiple(watcher, Judgement=ShortWatch),
-        mock.patch.multiple(guest_return, POLL=1.0, SETTLE=guest_return.SETTLE / SPEED),
+        short_waits.shortened(SPEED),
         mock.patch.multiple(target_network, check=guests.check, run_python=guests.ask),
         mock.patch.multiple(supervisor, RebootRun=partial(RebootRun, mark=guests.mark)),
     ):
