@@ -167,7 +167,9 @@ class ControlPlane:
         if missing:
             terminal.say(f"Installing {' and '.join(missing)} with apt.")
             self.host.run("apt-get", "update", timeout=LONG)  # one repository that fails need not matter
-            self.host.must("apt-get", "install", "--yes", "--no-install-recommends", *missing, timeout=LONG)
+            # A new machine often installs its own updates.
+            options = ("--yes", "--no-install-recommends", "-o", "DPkg::Lock::Timeout=600")
+            self.host.must("apt-get", "install", *options, *missing, timeout=LONG)
             self.host.must("systemctl", "start", "dbus.service")
 
     def _has_data(self) -> bool:

@@ -1,6 +1,8 @@
 """``./run`` says what it can do, and says no with exit code 2; CI calls it, and its smaller lock is enough."""
 
+import fcntl
 import importlib.metadata
+import os
 import re
 import shutil
 import subprocess
@@ -10,12 +12,14 @@ from pathlib import Path
 import pytest
 from packaging.utils import canonicalize_name
 
-from tests.support import durations, event_source
+from tests.support import durations, event_source, shells
 from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 from tests.support.tiers import REAL
 from tests.support.tree import ROOT
 
-STAGES = ["setup", "lint", "test", "test rest", "coverage-of-spec"]
+#: In the order of their output; the linters run beside the quick tests.
+STAGES = ["setup", "test", "lint", "test rest", "coverage-of-spec"]
 FORKING_TEST = """
 import multiprocessing, time
 def compute():
@@ -26,6 +30,16 @@ def test_fork():
     process.start()
     process.join()
 """
+#: The programs that each Debian has, and the packages of those that have another name.
+ESSENTIAL = {"apt-config", "apt-get", "awk", "bash", "dash", "dpkg", "dpkg-deb", "dpkg-query", "grep", "mawk", "setsid"}
+PACKAGE_OF = {
+    "busybox": "busybox-static",
+    "ip": "iproute2",
+    "ssh": "openssh-client",
+    "ssh-keygen": "openssh-client",
+    "systemd-analyze": "systemd",
+    "xz": "xz-utils",
+}
 IMPORT = re.compile(r"^(?:from|import) (\w[\w.]*)(?: import (\([^)]*\)|.*))?", re.MULTILINE)
 
 
@@ -73,7 +87,7 @@ def _ci(tmp_path: Path, failing: str, work: str = "") -> tuple["subprocess.Compl
 @pytest.mark.parametrize("failing", ["nothing", *STAGES[1:]])
 def test_ci_runs_and_times_every_stage_and_fails_if_one_does(tmp_path: Path, failing: str) -> None:
     done, calls = _ci(tmp_path, failing)
-    assert calls == STAGES
+    assert [calls[0], *sorted(calls[1:3], reverse=True), *calls[3:]] == STAGES
     assert done.returncode == (0 if failing == "nothing" else 1)
     assert sorted(re.findall(r"(?m) min  (.*)$", done.stdout)) == sorted([*STAGES, "in all"])
     assert re.findall(r"(?m)^== ./run (.*)$", done.stdout) == STAGES
@@ -137,3 +151,43 @@ def test_the_quick_lock_has_every_library_that_the_quick_tests_import() -> None:
     for name, file in libraries.items():
         if name in owners and not (ROOT / name).exists() and name != "ansible_collections":
             assert not locked.isdisjoint(map(canonicalize_name, owners[name])), f"{file} imports {name}"
+
+
+def _packages(name: str) -> set[str]:
+    return set(re.findall(r"(?m)^[a-z]\S+", (ROOT / "requirements" / f"{name}.txt").read_text()))
+
+
+def test_the_quick_packages_have_every_program_that_unit_tests_need() -> None:
+    """CI has all programs, so it would not notice that a new machine skips tests."""
+    sources = "".join(file.read_text() for folder in durations.UNITS for file in (ROOT / folder).rglob("*.py"))
+    needed = {*re.findall(r'need_program\("([\w-]+)"\)', sources), *shells.AWK_OF, *shells.AWK_OF.values()}
+    assert {PACKAGE_OF.get(program, program) for program in needed - ESSENTIAL} <= _packages("debian-quick")
+    assert _packages("debian-quick") <= _packages("debian")
+
+
+@pytest.mark.process
+@pytest.mark.parametrize("lock", ["dpkg/lock-frontend", "apt/lists/lock"])
+def test_setup_waits_while_another_program_holds_a_lock_of_apt_and_says_so(tmp_path: Path, lock: str) -> None:
+    """The real apt works on a root of its own. It has no repository, so the installation fails after the wait."""
+    need_program("apt-get")
+    for folder in ("requirements", "bin", "dpkg", "apt/lists/partial", "apt/archives/partial", "etc/apt/apt.conf.d"):
+        (tmp_path / folder).mkdir(parents=True)
+    shutil.copy(ROOT / "run", tmp_path)
+    for name in ("dpkg/status", "pyproject.toml", "requirements/dev.txt"):
+        (tmp_path / name).touch()
+    (tmp_path / "requirements/debian.txt").write_text("nanny-absent\n")
+    (tmp_path / "bin/id").write_text("#!/bin/sh\necho 0\n")
+    (tmp_path / "bin/id").chmod(0o755)
+    (tmp_path / "apt.conf").write_text(
+        f'Dir "{tmp_path}"; Dir::State "apt"; Dir::Cache "apt"; Dir::State::status "{tmp_path}/dpkg/status";'
+    )
+    variables = {"PATH": f"{tmp_path}/bin:/usr/bin:/bin", "APT_CONFIG": str(tmp_path / "apt.conf")}
+    with (tmp_path / lock).open("w") as held:
+        fcntl.lockf(held, fcntl.LOCK_EX)
+        with subprocess.Popen([tmp_path / "run", "setup"], env=variables, stderr=subprocess.PIPE, text=True) as setup:
+            said = next((line for line in setup.stderr if line.startswith("Waiting")), "")
+            fcntl.lockf(held, fcntl.LOCK_UN)
+            later = setup.communicate(timeout=TIME_LIMIT)[1]
+    assert f"{lock}. It is held by process {os.getpid()}" in said
+    assert setup.returncode == 2
+    assert "Unable to locate package nanny-absent" in later

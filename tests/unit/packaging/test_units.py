@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 from configparser import ConfigParser
 from pathlib import Path
 
@@ -12,6 +11,7 @@ from nanny_ops.control.settings_loader import CREDENTIALS
 from nanny_ops.helper.settings import SETTINGS as HELPER_SETTINGS
 from nanny_ops.machine.run import run
 from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 from tests.support.tree import ROOT
 
 UNITS = ROOT / "packaging/systemd"
@@ -20,10 +20,7 @@ BACKUP = CONTROL / "nanny-ops-backup.service"
 
 
 def analyze(*argv: str) -> str:
-    if shutil.which("systemd-analyze") is None:
-        reason = "Install systemd: nothing else measures units."
-        pytest.skip(reason)
-    done = run(["systemd-analyze", *argv], timeout=TIME_LIMIT, env={**os.environ, "LC_ALL": "C"})
+    done = run([need_program("systemd-analyze"), *argv], timeout=TIME_LIMIT, env={**os.environ, "LC_ALL": "C"})
     return (done.stdout + done.stderr).decode()
 
 
