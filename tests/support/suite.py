@@ -65,10 +65,10 @@ class Plan:
         return [steps]
 
     def rest(self) -> list[Lane]:
-        # Unit tests compute, and beside machines they would get a tenth of a core, so they come first. Tests of
-        # machines and agents wait for half of their time, so two of them share a core.
-        units = self.pytest(REST, *UNITS, processes=2)
-        return [[units, self.collection(), self.pytest(REST, *SLOW, processes=4)]]
+        # Tests of machines and agents wait for half of their time, so two of them share a core. Unit tests only
+        # compute, and fill the gaps. With a still lower priority, the programs that they start would time out.
+        units = self.pytest(REST, *UNITS, processes=2, before=("nice", "-n", "5"))
+        return [[self.pytest(REST, *SLOW, processes=4)], [self.collection(), units]]
 
     def rulebook(self) -> list[Lane]:
         return [[self.pytest("", "tests/rulebook")]]

@@ -1,5 +1,7 @@
-"""Run the parts that are due, two at a time, note each pass at once, and end with the table of all parts."""
+"""Run the parts that are due, several at a time, note each pass at once, and end with the table of all parts."""
 
+import math
+import os
 import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -12,8 +14,8 @@ from tests.support.due.parts import PARTS, Part
 from tests.support.lanes import Runner
 from tests.support.tree import ROOT, git
 
-#: Many parts use one core, or wait for machines.
-SIDE_BY_SIDE = 2
+#: Many parts use one core, or wait for machines, so one more runs than there are cores.
+SIDE_BY_SIDE = (os.cpu_count() or 1) + 1
 #: Installs all packages first, so that their time counts for no part.
 SETUP = Part("setup", ("setup", "images demo"))
 
@@ -38,7 +40,7 @@ class Run:
             if part.alone:
                 self.clone.remove_packages()
                 self._play_and_note(part)
-        others = [part for part in parts if not part.alone]
+        others = longest_first([part for part in parts if not part.alone], passes.read(self.root))
         if others and self._passes(SETUP):
             with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
                 list(pool.map(self._play_and_note, others))
@@ -65,6 +67,11 @@ class Run:
             self.failed.append(part.name)
             passes.forget(part.name, self.root)
         return passed
+
+
+def longest_first(parts: Sequence[Part], last: dict[str, passes.Pass]) -> list[Part]:
+    """Sort parts by their last pass, so that no core is idle while the last one ends; a new part comes first."""
+    return sorted(parts, key=lambda part: -last[part.name].seconds if part.name in last else -math.inf)
 
 
 def _say(text: str) -> None:

@@ -10,7 +10,7 @@ import pytest
 
 import nanny_ops
 from tests.support.due import clone, passes
-from tests.support.due.command import Refusal, run_due
+from tests.support.due.command import Refusal, longest_first, run_due
 from tests.support.due.parts import PARTS, Part
 from tests.support.lanes import Runner
 from tests.support.shards import SHARDS
@@ -180,3 +180,9 @@ def test_the_parts_have_every_shard_and_all_that_ci_runs() -> None:
     stages = set(re.findall(r"(?m)^stage ([a-z -]*[a-z])", (ROOT / ".ci/run").read_text()))
     assert stages - commands == {"setup"}
     assert {f"test shard {shard.name}" for shard in SHARDS} <= commands
+
+
+def test_the_part_that_took_longest_begins_first_unless_one_was_never_timed() -> None:
+    parts = [Part(name, ()) for name in ("short", "long", "new")]
+    last = {name: passes.Pass("0.1.0", "", "", seconds) for name, seconds in (("short", 60), ("long", 3000))}
+    assert [part.name for part in longest_first(parts, last)] == ["new", "long", "short"]
