@@ -164,6 +164,7 @@ async def test_a_machine_outside_the_cluster_is_neither_named_nor_examined(clust
     assert ((await cluster.run()).diagnosis.peers, len(cluster.site.orders("investigation"))) == ([], 1)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("loss", ["role", "account", "agent"])
 async def test_only_who_may_investigate_the_other_guest_has_it_examined(cluster: Cluster, loss: str) -> None:
     site, request = cluster.site, InvestigationRequest(agent_id=AGENT.id, vmid=200, issue="The shop returns 502")

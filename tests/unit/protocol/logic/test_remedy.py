@@ -92,5 +92,6 @@ def test_a_guest_that_nothing_repairs_gets_these_remedies_before_the_alert(
 ) -> None:
     tried: list[Remedy] = []
     while (remedy := choose(facts, tried).remedy) is not ALERT:
+        assert remedy not in tried
         tried.append(remedy)
     assert tried == remedies
