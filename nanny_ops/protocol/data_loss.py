@@ -1,6 +1,6 @@
 """The fields Data loss, Kept state and Recovery: which changes a rollback discarded, and where they still are."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
@@ -19,7 +19,6 @@ DESTROYED = "data looked destroyed after a downgrade"
 #: The action for every guest, since nanny-ops cannot see every kind of incoming data.
 CHECK = "check whether the guest received data during that time"
 _RECOVER = "copy any missing data from the kept state"
-_UNTIL_REMINDER = "until you remove it or get a reminder"
 _METHODS = {"snapshot": "snapshot", "stream": "ZFS stream", "backup": "backup"}
 
 
@@ -77,20 +76,10 @@ def kept(states: Sequence[KeptState], *, before_downgrades: bool = False) -> Res
     return result_record.of(data_loss=lost, kept_state=places, recovery=commands)
 
 
-def after_reminder(record: ResultRecord, names: Collection[str]) -> ResultRecord:
-    """Return a record that promises no reminder for the kept states with these names, since they have had theirs."""
-    end = f"until {kept_state.NOTICE.days} days after its reminder"
-    places = [
-        place.replace(_UNTIL_REMINDER, end) if any(f" {name} has " in place for name in names) else place
-        for place in record.values("kept_state")
-    ]
-    return record.replacing(kept_state=places) if names else record
-
-
 def _where(state: KeptState, damaged_at: str) -> str:
     made_at = parse_reported(state.made_at)
     if state.has_discarded_data or made_at is None:
-        end = _UNTIL_REMINDER
+        end = f"until you remove it, or {kept_state.NOTICE.days} days after a reminder"
     else:
         end = f"at least until {local_times.moment(made_at + kept_state.LIFETIME)}"
     what = f"the state from before the {state.before}"

@@ -41,8 +41,6 @@ class DataLoss(NamedTuple):
     states: tuple[str, ...] = ()
     #: What keeps its kept state, and what ends that.
     note: str = ""
-    #: The names of its kept states whose reminder has been sent.
-    reminded: tuple[str, ...] = ()
 
 
 def find(tx: Tx, history: History, now: datetime) -> dict[str, list[DataLoss]]:
@@ -59,8 +57,7 @@ def find(tx: Tx, history: History, now: datetime) -> dict[str, list[DataLoss]]:
             if told is not None:
                 losses.remove(told)
             loss = told or _of_kept_state(tx, machine, row, states.get(row.id))
-            reminded = (*loss.reminded, row.name) if row.reminded_at else loss.reminded
-            losses.append(loss._replace(note=f"{loss.note} {note}".strip(), reminded=reminded))
+            losses.append(loss._replace(note=f"{loss.note} {note}".strip()))
     lasting = {key: [one for one in losses if not _is_given_up(tx, one)] for key, losses in found.items()}
     return {key: sorted(losses, key=lambda loss: loss.attempt.at) for key, losses in lasting.items() if losses}
 

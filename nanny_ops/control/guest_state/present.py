@@ -191,7 +191,6 @@ def _with_data_losses(
         if _event(loss.attempt) not in state.causes
     ]
     record = result_record.merged(*earlier, state.record).adding(note=[loss.note for loss in losses if loss.note])
-    record = data_loss.after_reminder(record, [name for loss in losses for name in loss.reminded])
     if earlier and not state.record.values("action"):
         record = data_loss.with_action(record)
     return replace(state, record=record, causes=state.causes | {_event(loss.attempt) for loss in losses})

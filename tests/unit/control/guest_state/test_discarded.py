@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 from datetime import datetime
-from typing import Any
 
 import msgspec
 import pytest
@@ -36,22 +35,18 @@ def test_a_verdict_has_the_states_of_all_its_tries_once() -> None:
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-def test_the_notice_promises_no_second_reminder_and_lasts_until_its_last_state_is_removed(
-    database: Database, now: datetime
-) -> None:
+def test_the_notice_lasts_until_its_last_state_is_removed(database: Database, now: datetime) -> None:
     site = Site(database, now)
     result = {"kept_states": msgspec.to_builtins([FIRST, SECOND])}
     order = replace(site.operation(site.patch()), id="rollback-1", kind="rollback", request={}, result=result)
     site.write(lambda tx: order_store.add(tx, order))
     site.write(lambda tx: snapshot_update.remember_kept_states(tx, order, [FIRST, SECOND], now))
 
-    def promises_after(kept: KeptState, **change: Any) -> list[bool]:
-        """Change the row of a state, and return for each state in the notice whether a reminder is promised."""
+    def is_shown_without(kept: KeptState) -> bool:
         row = site.write(lambda tx: snapshot_store.named(tx, "c1", 100, "kept_state", kept.name))
-        site.write(lambda tx: snapshot_store.put(tx, replace(row, **change), known=True))
+        site.write(lambda tx: snapshot_store.put(tx, replace(row, state="removed"), known=True))
         shown = database.read_now(lambda tx: overview.load(tx, PERSON, Settings(), now)).states
-        return ["get a reminder" in place for one in shown for place in one.record.values("kept_state")]
+        return any(one.record.values("kept_state") for one in shown)
 
-    assert promises_after(FIRST, reminded_at=now) == [False, True]
-    assert promises_after(FIRST, state="removed")[-1] is True
-    assert promises_after(SECOND, state="removed") == []
+    assert is_shown_without(FIRST)
+    assert not is_shown_without(SECOND)
