@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.errors import SnapshotInTheWay
+from nanny_ops.errors import ProxmoxForbidden, SnapshotInTheWay
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.fault import Fault, Refuse, on
@@ -273,9 +273,9 @@ def test_zfs_rollback_is_refused_up_front_if_a_newer_snapshot_exists(tmp_path: P
         with pytest.raises(SnapshotInTheWay, match=f"by_hand came after {ours}.*pct delsnapshot {SNAP} by_hand"):
             snapshot.check_newest(api, guest, ours)
         assert not api.get("nodes/pve1/tasks", typefilter="vzrollback")
-        # Where the storage may not be looked at, the task says it.
         lab.cause("status=403@/nodes/[^/]+/storage/.*")
-        snapshot.check_newest(api, guest, ours)
+        with pytest.raises(ProxmoxForbidden):  # the storage may be one that destroys the newer snapshot
+            snapshot.check_newest(api, guest, ours)
         with pytest.raises(SnapshotInTheWay, match="can only be rolled back to its newest snapshot"):
             follow(api, snapshot.begin_rollback(api, guest, ours), 60, pace=QUICK)
         lab.faults.clear()

@@ -10,7 +10,7 @@ import msgspec
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.gate import exclusion
+from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.holds import hold_admin
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
@@ -49,7 +49,7 @@ class Commands:
         self.call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
 
     def exclude(self, vmid: int) -> None:
-        self.call(exclusion.exclude, self.id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
+        self.call(guest_exclusion.exclude, self.id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
 
     def hold(self, vmid: int, package: str) -> None:
         request = ExceptionRequest(package=package, reason="certified", scope="guest", guest_id=self.id_of(vmid))
