@@ -168,12 +168,18 @@ def test_the_quick_packages_have_every_program_that_unit_tests_need() -> None:
 @pytest.mark.process
 @pytest.mark.parametrize("lock", ["dpkg/lock-frontend", "apt/lists/lock"])
 def test_setup_waits_while_another_program_holds_a_lock_of_apt_and_says_so(tmp_path: Path, lock: str) -> None:
-    """The real apt works on a root of its own. It has no repository, so the installation fails after the wait."""
+    """The real apt works on a root of its own. Its database has the package already, so it has nothing to do."""
     need_program("apt-get")
     for folder in ("requirements", "bin", "dpkg", "apt/lists/partial", "apt/archives/partial", "etc/apt/apt.conf.d"):
         (tmp_path / folder).mkdir(parents=True)
     shutil.copy(ROOT / "run", tmp_path)
-    for name in ("dpkg/status", "pyproject.toml", "requirements/dev.txt"):
+    (tmp_path / "dpkg/status").write_text(
+        "Package: nanny-absent\nStatus: install ok installed\nVersion: 1\nArchitecture: all\n"
+    )
+    (tmp_path / ".venv/bin").mkdir(parents=True)
+    (tmp_path / ".venv/bin/pip").write_text(f"#!{tmp_path}/.venv/bin/python\n")
+    (tmp_path / ".venv/bin/python").symlink_to(shutil.which("true"))
+    for name in ("pyproject.toml", "requirements/dev.txt"):
         (tmp_path / name).touch()
     (tmp_path / "requirements/debian.txt").write_text("nanny-absent\n")
     (tmp_path / "bin/id").write_text("#!/bin/sh\necho 0\n")
@@ -189,5 +195,5 @@ def test_setup_waits_while_another_program_holds_a_lock_of_apt_and_says_so(tmp_p
             fcntl.lockf(held, fcntl.LOCK_UN)
             later = setup.communicate(timeout=TIME_LIMIT)[1]
     assert f"{lock}. It is held by process {os.getpid()}" in said
-    assert setup.returncode == 2
-    assert "Unable to locate package nanny-absent" in later
+    assert setup.returncode == 0, later
+    assert "locked in requirements/dev.txt" in later
