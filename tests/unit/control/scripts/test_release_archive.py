@@ -37,15 +37,21 @@ def test_the_version_is_read_with_any_compression(pack: Callable[[bytes], bytes]
         entry("././@LongLink", size=3 * 2**30, kind=tarfile.GNUTYPE_LONGNAME),
         entry("pax", size=3 * 2**30, kind=tarfile.XHDTYPE),
         entry("large", size=CONTENT_CAP),
-        entry("backwards", size=-2048),
         entry("x") * MAX_ENTRIES,
         entry("././@LongLink", b"x", kind=tarfile.GNUTYPE_LONGNAME) * 5000,
     ],
-    ids=["long name", "long header", "large file", "negative size", "many files", "many names"],
+    ids=["long name", "long header", "large file", "many files", "many names"],
 )
 def test_version_of_rejects_a_decompression_bomb(rest: bytes) -> None:
     with pytest.raises(ValidationFailed, match="not a release of the agent"):
         version_of(io.BytesIO(gzip.compress(MANIFEST + rest + END)))
+
+
+def test_nothing_is_read_behind_an_entry_with_a_negative_size() -> None:
+    """Python takes that entry for the end of the archive, or without the fix of CVE-2025-8194 seeks backwards."""
+    archive = entry("pip.whl", bytes(4096)) + entry("backwards", size=-2048) + MANIFEST + END
+    with pytest.raises(ValidationFailed, match="not a release of the agent"):
+        version_of(io.BytesIO(gzip.compress(archive)))
 
 
 @pytest.mark.parametrize("archive", [b"", b"\x1f\x8b\x08" + b"\0" * 7 + b"\xff" * 99, b"\xfd7zXZ" + b"x" * 99, b"BZhx"])
