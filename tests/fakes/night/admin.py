@@ -203,10 +203,8 @@ class Admin:
         if not guest.restore_points:
             self.cluster.stage.tell(f"{guest.name} has no snapshot")
             return
-        before = guest.disk
         self._post(guest, f"snapshot/{list(guest.restore_points)[-1]}/rollback")
-        guest.rollbacks[-1].is_by_admin = True
-        guest.reject(before)
+        guest.reject_by_rollback()
         self._start(guest)
 
     def _offspring(self, source: Inside, vmid: int, label: str, disk: Disk) -> Inside:

@@ -510,6 +510,11 @@ class Inside:
             if float(version) > float(self.disk.versions.get(package, version)) and package in patched:
                 self.rejected[package] = version
 
+    def reject_by_rollback(self) -> None:
+        """Note that the last rollback was the admin's."""
+        self.rollbacks[-1].is_by_admin = True
+        self.reject(self.rollbacks[-1].disk)
+
     def lacks_room(self) -> bool:
         """Answer the product's question whether its disk is full."""
         if self.has_full_disk:

@@ -63,8 +63,7 @@ class Life:
             if not guest.restore_points:
                 return
             if self._cluster.run_task(guest, f"snapshot/{list(guest.restore_points)[-1]}/rollback") == "OK":
-                guest.rollbacks[-1].is_by_admin = True
-                guest.reject(guest.rollbacks[-1].disk)
+                guest.reject_by_rollback()
                 guest.was_disturbed = True
                 self._cluster.run_task(guest, "status/start")
                 return

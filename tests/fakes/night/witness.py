@@ -28,9 +28,8 @@ class Truth:
 
 @dataclass(frozen=True)
 class Testimony:
-    """A statement, and when it was made."""
+    """A statement, and the guest as it was at that moment."""
 
-    at: float
     statement: Statement
     truth: Truth
 
@@ -99,7 +98,7 @@ class Witness:
             versions={name: published(name, version) for name, version in guest.packages.items()},
             has_lost_data=bool(guest.rollbacks or guest.rejected_at or guest.disk.was_emptied),
         )
-        return Testimony(now, statement, truth)
+        return Testimony(statement, truth)
 
 
 def _has_story(guest: Inside, evidence: Evidence) -> bool:
