@@ -56,3 +56,4 @@ def test_the_busy_night_of_a_seed_keeps_all_promises(seed: int) -> None:
 def test_a_pause_during_a_rollback_that_does_not_help_still_leaves_a_report() -> None:
     night = played(draw_busy(2701100081))
     assert any("MAIL" in line and 'Patch run "nightly"' in line for line in night.story)
+    assert any("- erp (VM 201 on pve1): rolled back\n" in line for line in night.story)

@@ -65,7 +65,8 @@ def _parts(entry: Entry) -> list[ReportItem]:
         record = result_record.of("" if parts else result_words(target.result), note=overdue.BEHIND, action=action)
         parts.append(replace(item_of(target), tone="warn").with_record(record))
     # A report that a pause has sent early may have nothing more on a target whose repair has not ended.
-    return parts or [item_of(target, result_record.of(result_words(target.result)))]
+    headline = "rolled back" if entry.was_rolled_back else result_words(target.result)
+    return parts or [item_of(target, result_record.of(headline))]
 
 
 def _pending(entry: Entry) -> ResultRecord | None:
